@@ -33,7 +33,7 @@ COMMANDS: Final = {
     "bench": "bench:app",
     "demo": "demo:demo",
 }
-"""In the order of the help, with their places in `commands`. Only the requested one is imported."""
+"""Each command's location in the package `commands`, in the order of the help. Only the requested one is imported."""
 
 PANELS: Final = {
     "Start here": "dev console demo tasks",

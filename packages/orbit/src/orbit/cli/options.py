@@ -69,16 +69,16 @@ AuditDirectoryOption = Annotated[
 ]
 AllResultsOfOption = Annotated[
     list[str] | None,
-    typer.Option("--all-results", metavar="A", help="Your application, which reaches all others; repeatable."),
+    typer.Option("--all-results", metavar="A", help="Your application, which sees all results; repeatable."),
 ]
 OwnResultsOfOption = Annotated[
     list[str] | None,
-    typer.Option("--own-results", metavar="A", help="A customer's application, which reaches only itself; repeatable."),
+    typer.Option("--own-results", metavar="A", help="A customer's application, which sees only its own; repeatable."),
 ]
 
 
 def visibilities_of(all_results: list[str] | None, own_results: list[str] | None) -> dict[str, Visibility]:
-    """The reach that the options give each application."""
+    """The visibility that the options give each application."""
     visibilities: dict[str, Visibility] = dict.fromkeys(all_results or (), "all")
     for name in own_results or ():
         if visibilities.setdefault(name, "own") != "own":

@@ -89,7 +89,7 @@ async def rerun_many(visit: Visit, database: Database) -> Response:
     """Rerun the ticked or previewed tasks, except those that were cancelled or resolved, or have changed since."""
     values = [re.fullmatch(r"([\w-]{1,64})/([0-9]{1,18})", value) for name, value in visit.fields if name == "task"]
     if not (chosen := {one[1]: int(one[2]) for one in values if one}):
-        raise InvalidSetting("tasks: tick at least one.")
+        raise InvalidSetting("tasks: select at least one.")
     reason, left_out = _signed_reason(visit), await operator.left_out_tasks(database, list(chosen))
     wanted = {task: revision for task, revision in chosen.items() if task not in left_out}
     queued, refused = await operator.rerun_tasks(database, wanted, reason=reason, in_selection=True)

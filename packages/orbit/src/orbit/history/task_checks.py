@@ -1,4 +1,4 @@
-"""H14: a task starts no more often than its limit and its spare attempts allow (TSK-24)."""
+"""H14: a task starts no more often than its limit and its uncounted attempts allow (TSK-24)."""
 
 from orbit.history.reading import History
 from orbit.history.verdict import Invariant, Verdict

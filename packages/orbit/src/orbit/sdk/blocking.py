@@ -55,11 +55,13 @@ class LoopWatch:
     def lost(self, claim: TaskClaim) -> None:
         """The server has refused a heartbeat."""
         if block := self._blocks.pop(claim, None):
-            _log.warning("task %s lost its lease: %s; run blocking code in a plain function", claim.task_id, block)
+            _log.warning(
+                "task %s lost its lease: %s; run blocking code in a synchronous function", claim.task_id, block
+            )
 
     @coroutine
     def timed(self, claim: TaskClaim, call: Coroutine[Any, Any, object]) -> Generator[Any, None, object]:
-        """Await the attempt's coroutine, and count how long its steps hold the loop."""
+        """Await the attempt's coroutine, and count how long its steps block the loop."""
         name, error = self._functions.get(claim, ""), None  # a timed-out attempt has been removed
         while True:
             began = monotonic()

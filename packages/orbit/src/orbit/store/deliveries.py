@@ -72,7 +72,7 @@ class Leased:
     """One delivery that a claim leased.
 
     Attributes:
-        i: place in the claim, from 1; the secret with this number belongs to it.
+        i: position in the claim, from 1; the secret with this number belongs to it.
         snapshot_json: the stored text, to be sent as it is (WSS-09).
     """
 

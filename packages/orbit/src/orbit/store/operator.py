@@ -148,7 +148,10 @@ async def update_queue(
     take_turns: bool | None = None,
     effect_policy: str | None = None,
 ) -> Members:
-    """Change a queue; None keeps a value. Turns start after a short transaction for each batch of waiting tasks."""
+    """Change a queue; None keeps a value.
+
+    Before applications start to take turns, the waiting tasks are prepared in batches, each in a short transaction.
+    """
     query = "select orbit.admin_update_queue_v3(%s, %s, %s, %s, %s, %s, %s, %s, %s)"
     limits = (max_running, lease_seconds, backoff_seconds, backoff_seconds_max)
     queue = await _one(database, query, namespace, name, enabled, *limits, take_turns, effect_policy)
@@ -167,7 +170,7 @@ async def set_enabled(database: Database, namespace: str, application: str | Non
 async def state_visibility(
     database: Database, namespace: str | None, visibilities: Mapping[str, Visibility]
 ) -> list[str]:
-    """Give each named application its reach (AUT-17). Returns the IDs of the changed credentials."""
+    """Give each named application its visibility (AUT-17). Returns the IDs of the changed credentials."""
     query = "select orbit.admin_state_reach_v1(%s, g.name, g.reach) from unnest(%s::text[], %s::text[]) g (name, reach)"
     rows = await database.call(query, namespace, list(visibilities), list(visibilities.values()))
     return [credential_id for (credential_id,) in rows]

@@ -108,8 +108,9 @@ class ClaimedTask:
     """A task claimed by a worker.
 
     Attributes:
-        line: place in the claim, from 1; the secret with this number belongs to it.
-        available_at: since when the task could be claimed; with turns, the queue's oldest ready task.
+        line: position in the claim, from 1; the secret with this number belongs to it.
+        available_at: since when the task could be claimed; if applications take turns, since when the queue's oldest
+            ready task could.
         input_json: exact text of the input.
     """
 

@@ -1,4 +1,4 @@
-"""The question of `orbit migrate up`: whose tasks and results do the applications of a shared queue reach (AUT-17)?"""
+"""Makes `orbit migrate up` ask for the visibility of applications that share a queue, if it was never set (AUT-17)."""
 
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager, suppress
@@ -39,9 +39,9 @@ def ask(dsn: str, visibilities: Mapping[str, Visibility]) -> Answers:
                 answers[namespace, application] = visibilities[name]
     if missing := ["/".join(one) for one in found if one not in answers]:
         raise MigrationRefused(
-            f"These applications reach other applications' tasks or results: {', '.join(missing)}. Nothing was "
-            "changed. Repeat the command with --all-results APPLICATION for each of your own, which keeps that reach, "
-            "and --own-results APPLICATION for each customer."
+            f"These applications see other applications' tasks or results: {', '.join(missing)}. Nothing was "
+            "changed. Repeat the command with --all-results APPLICATION for each of your own, which keeps that "
+            "visibility, and --own-results APPLICATION for each customer."
         )
     return answers
 

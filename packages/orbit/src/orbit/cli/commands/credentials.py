@@ -34,7 +34,7 @@ OwnResultsOption = Annotated[
     bool, typer.Option("--own-results", help="For a customer: limit the credential to its own tasks and results.")
 ]
 AllResultsOption = Annotated[
-    bool, typer.Option("--all-results", help="Let the credential reach every application's tasks and results.")
+    bool, typer.Option("--all-results", help="Let the credential see every application's tasks and results.")
 ]
 
 
@@ -145,7 +145,7 @@ def state_reach(
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Say whose tasks and results an application's existing credentials reach.
+    """Set the visibility of an application's existing credentials: whose tasks and results they see.
 
     --all-results applies to credentials that subscribe, or both submit and work. --own-results applies to all except
     those that only work. It is permanent, and withdraws other applications' results that wait for their subscriptions.

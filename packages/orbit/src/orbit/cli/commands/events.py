@@ -49,9 +49,9 @@ def status(
 ) -> ExitCode:
     """Show stream positions and what each subscription is waiting for.
 
-    A subscription is `moving` only while deliveries are acknowledged, and IDLE only if it owes nothing. Subscriptions
-    and queues that need attention are listed with their cause and remedy, as in the console. The cursor is the scan
-    position in the result journal, not the acknowledged position.
+    A subscription is `moving` only while deliveries are acknowledged, and IDLE only if nothing is pending.
+    Subscriptions and queues that need attention are listed with their cause and remedy, as in the console. The cursor
+    is the scan position in the result journal, not the acknowledged position.
 
     Also lists blocked sessions with their blockers, and sessions with a snapshot older than a minute. All queries are
     bounded to keep the load on the database low.

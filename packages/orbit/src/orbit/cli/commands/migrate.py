@@ -38,7 +38,7 @@ def up(
     first. Exits with 3 if `orbit serve` is connected, 4 if a migration is dirty (interrupted), and 5 if the migration
     history does not match this release.
 
-    If applications share a queue and their reach was never stated, it changes nothing, names them and exits with 1.
+    If applications share a queue and their visibility was never set, it changes nothing, names them and exits with 1.
     Answer with --all-results and --own-results, which take APPLICATION or NAMESPACE/APPLICATION.
     """
     output = Output(as_json=as_json)

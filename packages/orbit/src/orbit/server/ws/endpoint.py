@@ -27,7 +27,7 @@ from seapost.internal import get_logger
 HANDSHAKES_MAX: Final = 16
 """Handshakes that use the database at once. A burst of them would time out the requests and sessions that follow it."""
 HANDSHAKE_SECONDS: Final = 5.0
-"""Well below the SDK's timeout, so that no turn goes to a client that has left."""
+"""Well below the SDK's timeout, so that a client that has given up never gets a handshake slot."""
 
 _log: Final = get_logger("orbit.server", database_messages=False)
 

@@ -1,7 +1,10 @@
--- Purpose: computes once the text that the audit rows of one claim or ACK batch share (AUD-07): [1] the prefix of the
---   audit IDs; [2] the detail up to the delivery ID; [3] for a claim, the detail after the attempts; [4] for an ACK,
---   the detail from the deadline to the value of `late`. Generated IDs need no escaping, but the connection ID is an
---   argument. Written in PL/pgSQL because a SQL function would be planned on every call.
+-- Purpose: a claim or a batch of ACKs writes an audit row for each delivery (AUD-07), and most of those rows' text is
+--   the same. This builds the shared pieces once, and the caller concatenates them with each delivery's own values:
+--   [1] is the prefix of the audit IDs. The others are fragments of the JSON detail. [2] opens it with the subscription
+--   ID, and the delivery ID follows. [3] ends a claim's detail with the connection ID and the lease's deadline. [4]
+--   follows the deadline in an ACK's detail: it adds the connection ID, and the value of `late` comes next.
+--   Generated IDs need no JSON escaping, but the connection ID is an argument, so it is escaped. Written in PL/pgSQL
+--   because a SQL function would be planned on every call.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.delivery_audit_texts(
