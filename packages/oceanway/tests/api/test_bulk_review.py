@@ -69,11 +69,11 @@ def test_only_a_served_call_fails_status(api, stage, oceanway, monkeypatch):
     monkeypatch.setattr(status.Settings, "process_dsn", lambda _self, process: dsns[process.database])
     stage("lost", "unanswered")
     code, output, _ = oceanway("status")
-    assert (code, "which hold nothing: 1;" in output) == (0, True)
+    assert (code, "which reserve nothing: 1;" in output) == (0, True)
     stage("cut", "no_count", day="02-01")
     found = oceanway("status", "--limit=1", "--json")
     assert (found[0], names(found)) == (7, ["cut"])
-    assert re.search(r"Calls in review: 1\s+Unanswered calls, which hold nothing: 1", oceanway("review")[1])
+    assert re.search(r"Calls in review: 1\s+Unanswered calls, which reserve nothing: 1", oceanway("review")[1])
 
 
 def test_a_bill_names_the_units_that_it_leaves_out(api, client, tenant, stage, oceanway, monkeypatch):

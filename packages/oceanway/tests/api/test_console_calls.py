@@ -123,8 +123,8 @@ async def test_an_open_call_shows_its_hold(settings):
         ["billed", "in its new run"],
         ["settled", "0.000228 USD"],
     ]
-    assert re.findall(r"Held (\S+)", await read(operator, "/runs", id="open")) == ["0.50", "0.25"]
-    assert re.findall(r"Held (\S+)", await read(operator, "/runs", id=f"ow.api/{TENANT}|open")) == ["0.25"]
+    assert re.findall(r"Reserved (\S+)", await read(operator, "/runs", id="open")) == ["0.50", "0.25"]
+    assert re.findall(r"Reserved (\S+)", await read(operator, "/runs", id=f"ow.api/{TENANT}|open")) == ["0.25"]
 
 
 async def test_support_finds_a_call_and_its_events_without_a_name(settings):
@@ -133,7 +133,7 @@ async def test_support_finds_a_call_and_its_events_without_a_name(settings):
     event = re.search(r"/events/([0-9a-f-]{36})", markup)[1]
     for query, wanted in {
         "id=plain": "Call settled .* Total 0.000228 USD .* input_tokens 1,200 .* Billed",
-        "id=cut": "Call in review .* Held 0.25 USD Cause of review unpriced",
+        "id=cut": "Call in review .* Reserved 0.25 USD Cause of review unpriced",
         "id=decided": "Call billed .* Total 0.000228 USD",
         f"kind=event&id={event}": "Original bill 0.000228",
     }.items():

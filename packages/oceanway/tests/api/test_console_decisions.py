@@ -36,7 +36,7 @@ async def test_one_call_is_billed_after_its_amount_and_omissions_are_shown(api, 
     stage("b", "no_count")
     page = await read(ana, "/runs", id="a")
     assert "Call in review" in page
-    assert (f"Held 0.10 USD Cause of review no_count: {MARKUP}" in page, "Total" in page) == (True, False)
+    assert (f"Reserved 0.10 USD Cause of review no_count: {MARKUP}" in page, "Total" in page) == (True, False)
     assert "Spending window" not in page
     mistyped = visible((await preview(ana, "a", usage="input_tokens=20000000000")).text)
     assert ("would charge 3,000.00 USD" in mistyped, "overdraws the account" in mistyped) == (True, True)
@@ -45,7 +45,7 @@ async def test_one_call_is_billed_after_its_amount_and_omissions_are_shown(api, 
     )
     shown = await preview(ana, "a", usage="output_tokens=12000")
     assert "Counted, but not in your entry, and so billed as zero: input_tokens (100,000)." in visible(shown.text)
-    assert "Charge 0.0072 USD Held now 0.10 USD Available afterwards 0.8928 USD" in visible(shown.text)
+    assert "Charge 0.0072 USD Reserved now 0.10 USD Available afterwards 0.8928 USD" in visible(shown.text)
     assert client.account("acme").available == Decimal("0.8")
     for answer in (*await asyncio.gather(confirm(ana, shown), confirm(ana, shown)), await confirm(ana, shown)):
         assert "Charged%200.0072%20USD%20for%20a." in answer.history[0].headers["set-cookie"]

@@ -20,7 +20,7 @@ _log = get_logger(__name__)
 def create_app(pool: SyncPool, fast_pool: AsyncPool | None = None, stripe: StripeEndpoint | None = None) -> FastAPI:
     """The API on a pool of connections to billing's database. A `Forwarder` must run for runs to be billed.
 
-    With `fast_pool`, whose connections must autocommit, plain calls take the `FastPath`.
+    With `fast_pool`, whose connections must autocommit, simple calls take the `FastPath`.
     """
     app = FastAPI(title="OceanWay", version="1", docs_url=None, redoc_url=None, redirect_slashes=False)
     known: dict[bytes, Key] = {}

@@ -1,6 +1,6 @@
-"""Admits and closes plain calls on the event loop, without a thread, a transaction block or a separate key lookup.
+"""Admits and closes simple calls on the event loop, without a thread, a transaction block or a separate key lookup.
 
-The statement that writes also checks the key, so a revocation applies at once. A request that is not plain, or that is
+The statement that writes also checks the key, so a revocation applies at once. A request that is not simple, or that is
 rejected, has changed nothing and goes on to its route, which gives the answer.
 """
 

@@ -1,4 +1,7 @@
-"""Calls that could not be billed. A served one keeps its hold until a decision, or a broken stream until its expiry."""
+"""Calls that could not be billed. A served one keeps its reservation until an operator decides.
+
+A call with a broken stream keeps it at most until the call's expiry.
+"""
 
 import json
 from collections.abc import Callable

@@ -63,7 +63,7 @@ def fingerprint(*content: object) -> bytes:
 
 
 def estimated(new: Admission, version: str, prices: Mapping[str, Decimal | str]) -> tuple[str, Decimal]:
-    """A version and the hold for an estimate at its prices. A hold is never 0, so that debt refuses the call."""
+    """A price book version, and what to reserve for an estimate at its prices: never 0, so that debt refuses a call."""
     service = new.service_tier and service_tier.label(new.service_tier, "service_tier")
     cost = estimates.highest_cost(new.estimate or {}, {unit: Decimal(one) for unit, one in prices.items()}, service)
     return version, max(cost, RESERVATION_MIN)

@@ -1,4 +1,4 @@
-"""Posts spending windows: gives each a run, and turns the funds that it holds into that run's reservation (REF-59).
+"""Posts spending windows: gives each a run, and turns the funds reserved for it into that run's reservation (REF-59).
 
 A call is posted in the same way when its window cannot bill all of its usage.
 """

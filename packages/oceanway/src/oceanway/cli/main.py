@@ -47,7 +47,7 @@ COMMANDS: Final = {
     "demo": "demo:demo",
     "bench": "bench:bench",
 }
-"""In the order of the help, with their places in `commands`. Only the requested one is imported."""
+"""Each command's location in the package `commands`, in the order of the help. Only the requested one is imported."""
 
 PANELS: Final = {
     "Start here": "up console status doctor demo",

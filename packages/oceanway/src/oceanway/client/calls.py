@@ -66,7 +66,7 @@ def keeping_refusal(call: CallState, reported: object, *, is_interim: bool) -> G
 
 @contextmanager
 def ending(call: CallState) -> Generator[None]:
-    """Log unbilled usage and a hold that stays, because the exception may reach no caller."""
+    """Log unbilled usage and a reservation that stays, because the exception may reach no caller."""
     log_report(call)
     try:
         yield

@@ -67,9 +67,9 @@ def admit(
     """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window.
 
     Args:
-        reserve: the amount to hold.
+        reserve: the amount to reserve.
         estimate: instead, the request's limits, such as `{"input_tokens": 1200, "output_tokens": max_tokens}`.
-            The most that they can cost is held: in `service_tier`, such as `standard`, or else in any tier.
+            The most that they can cost is reserved: in `service_tier`, such as `standard`, or else in any tier.
         attempt_id: new for each use of the model, as in `meter`. The run then goes to review if it expires, and gets
             the `run_id` of an earlier attempt that has billed nothing.
     """
@@ -120,7 +120,7 @@ def close_run(
 
 
 def review(call: CallState, reported: object, refusal: ApiError) -> Operation[Run]:
-    """Put a run in review with its refused report, if that has a count. The hold ends when the run would expire."""
+    """Put a run in review with its refused report, if that has a count. Its reservation ends at its expiry."""
     with suppress(InvalidRequest):
         if usage := as_dict(read_usage(reported)):
             return _review(call, "unpriced", str(refusal), usage)
@@ -128,7 +128,7 @@ def review(call: CallState, reported: object, refusal: ApiError) -> Operation[Ru
 
 
 def unanswered(call: CallState, interruption: str) -> Operation[Run]:
-    """Release the hold of a run whose block raised without a report, and list the run for review."""
+    """Release the reservation of a run whose block raised without a report, and list the run for review."""
     return _review(call, "unanswered", f"{interruption} ended the block before a report")
 
 

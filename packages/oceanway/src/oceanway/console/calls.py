@@ -15,7 +15,7 @@ _OF_A_LINE: Final = ("unit", "quantity", "unit_price", "amount", "debt", "waived
 
 
 def described(session: Session, runs: Sequence[Run]) -> list[Row]:
-    """The calls with their holds and reviews, under their stored names. A decided one has the bill of its new run."""
+    """The calls with their reservations and reviews, under their stored names. A decided one has its new run's bill."""
     endings = store.endings(session.connection, [session.stored(run.id) for run in runs])
     new = [one.new_run.removeprefix(session.stored("")) for one in endings if one.new_run]
     bills = {session.stored(run.id): run for run in read_runs(session, new)}

@@ -142,7 +142,7 @@ class MonitorSettings(_Section):
 
 
 class PolicySettings(_Section):
-    """What is charged, and how long a run may hold money."""
+    """What is charged, and how long a run may keep its reservation."""
 
     charge_failed_attempts: bool = Field(default=False, description="Charge the reported usage of failed attempts.")
     collect_debt: bool = Field(default=True, description="Charge open cases as soon as the balance covers them.")

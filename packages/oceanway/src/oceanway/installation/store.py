@@ -91,7 +91,7 @@ def require_archives(connection: Connection[Any]) -> None:
 
 
 def name_program(connection: Connection[Any]) -> None:
-    """Make the hold of a restored database name `oceanway restored`, which covers all five."""
+    """Make a paused, restored database advise `oceanway restored`, which covers all five databases."""
     connection.execute("select seapost.database_set_program_v1('oceanway')")
 
 

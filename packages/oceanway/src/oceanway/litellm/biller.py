@@ -1,4 +1,4 @@
-"""Takes the hold for a call, and brings its result to OceanWay however long that takes.
+"""Reserves funds for a call, and brings its result to OceanWay however long that takes.
 
 Every step is idempotent under the call's ID, so workers that repeat each other's reports bill nothing twice.
 """
@@ -80,27 +80,27 @@ class Biller:
         return found[0]
 
     async def admit(self, call: ProviderCall, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
-        """Hold funds for a call, or raise `Refusal`."""
+        """Reserve funds for a call, or raise `Refusal`."""
         try:
             try:
                 await self._reserve(call, estimate, service_tier)
             except InsufficientFunds:
-                # A call that has ended holds its funds until it is reported, be it by another worker.
+                # A call that has ended keeps its reservation until it is reported, be it by another worker.
                 for ended in self._spool.due(REPLAY_SECONDS):
                     if ended.account == call.account and ended.is_held:
                         await self._report(ended)
                 await self._reserve(call, estimate, service_tier)
         except Unavailable as error:
-            _LOG.warning("OceanWay: no hold for call %s: %s", call.id, error)
+            _LOG.warning("OceanWay: no reservation for call %s: %s", call.id, error)
             if self._settings.when_down == "refuse":
-                self.finish(call)  # releases the hold, if only the answer was lost
+                self.finish(call)  # releases the reservation, if only the answer was lost
                 raise Refusal(503, "billing_unavailable", "billing is unavailable; try again later") from None
             self._note_unheld(call)
         except ApiError as error:
             raise _refusal(call, error) from None
 
     def _note_unheld(self, call: ProviderCall) -> None:
-        """Take the place of the hold, which would list the call if this process died."""
+        """Spool a call that has no reservation, so that it is still listed for review if this process dies."""
         lost = call.model_copy(update={"review": "the proxy ended during the call"})
         try:
             self._spool.put(lost, self._settings.hold_seconds)
@@ -164,7 +164,7 @@ class Biller:
             self._spool.remove(call)
 
     async def _release(self, call: ProviderCall) -> None:
-        """An admission that timed out can still arrive, so an unknown ID is used up by an empty hold."""
+        """An admission that timed out can still arrive, so an unknown ID is used up by an empty reservation."""
         with suppress(NotFound, Conflict):
             try:
                 run = await self._client.close_run(call.id, outcome="failed")
@@ -181,7 +181,7 @@ class Biller:
             await self._client.close_run(call.id, call.usage)
         except InvalidRequest as error:
             return str(error)
-        except NotFound, Conflict:  # it was served without a hold, or the hold has expired
+        except NotFound, Conflict:  # it was served without a reservation, or that has expired
             return await self._record(call)
         return None
 
@@ -208,7 +208,7 @@ class Biller:
         with suppress(Conflict):  # another worker has reported it, or it is purged
             try:
                 await self._send(review)
-            except NotFound:  # it was served without a hold
+            except NotFound:  # it was served without a reservation
                 await self._reserve(call, {"input_tokens": 0})
                 await self._send(review)
         if call.is_unanswered:
@@ -222,7 +222,7 @@ def _refusal(call: ProviderCall, error: ApiError) -> Refusal:
     match error:
         case InsufficientFunds():
             kind = "insufficient_quota" if type(error) is InsufficientFunds else "spending_limit_exceeded"
-            advice = "Calls that are open or in review hold funds too. A lower max_tokens needs less."
+            advice = "Calls that are open or in review reserve funds too. A lower max_tokens needs less."
             return Refusal(402, kind, f"{message}. {advice}")
         case NotFound() if message.startswith("account:"):
             return Refusal(403, "no_account", message)
@@ -231,5 +231,5 @@ def _refusal(call: ProviderCall, error: ApiError) -> Refusal:
         case NotFound() | InvalidRequest():
             return Refusal(400, "not_billable", message)
         case _:
-            _LOG.error("OceanWay: no hold for call %s: %s", call.id, message)
+            _LOG.error("OceanWay: no reservation for call %s: %s", call.id, message)
             return Refusal(503, "billing_unavailable", f"the proxy's request was rejected: {message}")

@@ -78,7 +78,7 @@ async def _announce(biller: Biller) -> None:
 
 
 class Billing(CustomLogger):
-    """Holds funds before each call of a provider, and bills it afterwards."""
+    """Reserves funds before each call of a provider, and bills it afterwards."""
 
     def __init__(self, biller: Biller, chosen: settings.Settings) -> None:
         super().__init__()  # pyright: ignore[reportUnknownMemberType]
@@ -120,7 +120,7 @@ class Billing(CustomLogger):
             task.add_done_callback(lambda _task: request.is_streaming or _end(request, logging))
 
     async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> dict[str, Any] | None:
-        """Take the hold, at the prices of the deployment that the router has chosen."""
+        """Reserve funds, at the prices of the deployment that the router has chosen."""
         request, outer, kind = _REQUEST.get(), ATTEMPT.get(), getattr(call_type, "value", "")
         flags = requests.flags(kwargs)
         if requests.MIRROR in flags:  # it runs in a task of its own
@@ -158,7 +158,7 @@ class Billing(CustomLogger):
             occurred_at=datetime.now(UTC),
         )
         attempt = Attempt(call, deployment, self._biller.finish, {kind}, earlier_error=sys.exception())
-        request.attempts.append(attempt)  # before the hold, which is released if the caller hangs up meanwhile
+        request.attempts.append(attempt)  # first, so that the reservation is released if the caller hangs up
         ATTEMPT.set(attempt)
         try:
             longest, context = deployment.limit("max_output_tokens"), deployment.limit("max_input_tokens")

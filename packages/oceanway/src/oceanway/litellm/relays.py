@@ -1,5 +1,5 @@
 # ruff: noqa: ANN401 - LiteLLM's types are not available
-"""Reads every stream to its end, whoever stops listening, because the provider's count comes last."""
+"""Reads every stream to its end, even if the caller hangs up, because the provider's count comes last."""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, Callable

@@ -69,7 +69,7 @@ def payer(key: object, header: str | None, fields: Sequence[str], *, is_master: 
 
 
 def refuse_overrides(request: Mapping[str, Any]) -> None:
-    """LiteLLM merges `extra_body` into the provider's request after the price and the hold are chosen."""
+    """LiteLLM merges `extra_body` into the provider's request after the price and the reservation are chosen."""
     if request.get("fastest_response"):
         raise Refusal(400, "not_billable", "fastest_response: the slower calls end without a count; name one model")
     if request.get("models"):
@@ -94,7 +94,7 @@ def _refuse_flags(options: object) -> None:
 
 
 def flags(call: object) -> set[str]:
-    """The marks that a call has. A request cannot bring one in."""
+    """Which of LiteLLM's `FLAGS` a call has. A customer's request cannot set them."""
     return {flag for flag in FLAGS for name in ("metadata", "litellm_metadata") if member(member(call, name), flag)}
 
 

@@ -18,7 +18,7 @@ class Settings(BaseModel):
         free_routes: routes that cannot be billed and are served for nothing, by the names in their refusals.
         spool: the directory for usage that is not reported yet. The workers of a proxy share it.
         timeout_seconds: how long a call waits for OceanWay.
-        hold_seconds: when the hold of a killed proxy expires.
+        hold_seconds: when a reservation that a killed proxy has left expires.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")

@@ -25,7 +25,7 @@ class ProviderCall(BaseModel):
         is_held: whether OceanWay has confirmed the admission.
         review: why the call cannot be billed. With neither this nor `usage`, the provider did not serve it.
         is_unanswered: the provider sent no full count, and the caller received no output.
-        is_broken: the provider broke the stream, so the hold ends at its expiry.
+        is_broken: the provider broke the stream, so the reservation ends at its expiry.
     """
 
     id: str
@@ -57,7 +57,7 @@ class Spool:
             raise InvalidSetting(f"callback_settings.oceanway.spool: must be a writable directory: {error}") from None
 
     def put(self, call: ProviderCall, due_in_seconds: float) -> None:
-        """Store a call. Without a hold, this file is its only trace, so it is flushed to disk."""
+        """Store a call. Without a reservation, this file is its only trace, so it is flushed to disk."""
         path, due = self._directory / f"{call.id}.json", time.time() + due_in_seconds
         partial = path.with_suffix(f".{os.getpid()}.tmp")
         with partial.open("w", encoding="utf-8") as file:

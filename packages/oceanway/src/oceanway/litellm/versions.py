@@ -17,5 +17,5 @@ def warn_if_untested() -> None:
         found = "of an unknown version"
     lowest, own, below = ([*map(int, re.findall(r"\d+", one))] for one in (LOWEST, found, BELOW))
     if not lowest <= own < below:
-        text = "OceanWay: the plug-in needs litellm>=%s,<%s. With LiteLLM %s, it may hold or bill calls wrongly."
+        text = "OceanWay: the plug-in needs litellm>=%s,<%s. With LiteLLM %s, it may reserve or bill wrongly."
         logging.getLogger("oceanway.litellm").warning(text, LOWEST, BELOW, found)

@@ -1,7 +1,8 @@
 """Applies the `[retention]` policy.
 
 Seapost's maintenance archives and purges the events of each database, and expires receipts. A settled run's facts
-follow once all of its events have been purged, which implies that they were old enough, delivered and not on hold.
+follow once all of its events have been purged, which implies that they were old enough, delivered and under no
+legal hold.
 """
 
 import asyncio

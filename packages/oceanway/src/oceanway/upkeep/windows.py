@@ -133,10 +133,11 @@ class WindowCheck(NamedTuple):
     Attributes:
         pending_calls: calls whose own run does not have their usage in the ledger.
         wrong_calls: calls whose usage, cost, window or stored ID do not match.
-        open_windows: windows that are not posted. They are checked against their accounts' held funds.
+        open_windows: windows that are not posted. They are checked against their accounts' reserved funds.
         pending_windows: windows that are due or posted, and whose amount is not in the ledger.
         wrong_windows: windows whose count, amount, reported quantities or digest are not those of their calls.
-        wrong_accounts: accounts whose held funds, advances, credit or balance do not follow from calls and the ledger.
+        wrong_accounts: accounts whose reserved funds, advances, credit or balance do not follow from calls and the
+            ledger.
     """
 
     calls: int

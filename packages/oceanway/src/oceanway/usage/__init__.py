@@ -1,1 +1,1 @@
-"""Reads providers' usage into quantities of priced units, and estimates what to hold."""
+"""Reads providers' usage into quantities of priced units, and estimates what to reserve."""

@@ -1,4 +1,4 @@
-"""Turns the limits of a request into the amount to hold for it."""
+"""Turns the limits of a request into the amount to reserve for it."""
 
 from collections.abc import Mapping
 from decimal import Decimal

@@ -211,4 +211,4 @@ class Case(ResponseBody):
     account: str
     run: str
     currency: str
-    amount: Number = Field(description="The uncovered charge, or the reservation that the conflict holds.")
+    amount: Number = Field(description="The uncovered charge, or the reservation that the conflict blocks.")

@@ -44,5 +44,5 @@ class SpendingLimit(ResponseBody):
     amount: Number
     calls: int = Field(description="How many calls match. If it stays 0, check the spelling of tag and value.")
     spent: Number = Field(description="The cost of closed calls, including debt.")
-    held: Number = Field(description="For each unsettled call, its hold, or its reported cost if that is more.")
-    remaining: Number = Field(description="The largest hold that this limit admits now.")
+    held: Number = Field(description="For each unsettled call, its reservation, or its reported cost if that is more.")
+    remaining: Number = Field(description="The largest reservation that this limit admits now.")

@@ -63,7 +63,7 @@ class PriceBook(ResponseBody):
     prices: dict[str, Number]
     effective_at: datetime | None = None
     rules: int = 2
-    is_rules_assumed: bool = Field(default=False, description="Whether nobody has chosen the rules.")
+    is_rules_assumed: bool = Field(default=False, description="Whether the rules were assumed, not chosen.")
     context_tokens: int | None = None
     is_imported: bool = Field(default=False, description="Whether it comes from a price file.")
     markup: Number | None = Field(default=None, description="The percentage that the import added, if it is known.")

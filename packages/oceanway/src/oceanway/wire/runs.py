@@ -42,12 +42,12 @@ class Priced(RequestBody):
 class Admission(Priced):
     """A run that is about to start."""
 
-    reserve: PositiveAmount | None = Field(default=None, description="The amount to hold. Send it or `estimate`.")
+    reserve: PositiveAmount | None = Field(default=None, description="The amount to reserve. Send it or `estimate`.")
     estimate: dict[Unit, Quantity] | None = Field(
         default=None,
         min_length=1,
         max_length=64,
-        description="The request's limits by unit. The most that they can cost is held.",
+        description="The request's limits by unit. The most that they can cost is reserved.",
         examples=[{"input_tokens": 1200, "output_tokens": 500}],
     )
     service_tier: Unit | None = Field(default=None, description="The tier that `estimate` is for. Default: any.")
@@ -76,11 +76,15 @@ class RunReport(Report):
 class NewReview(RequestBody):
     """Why a call cannot be billed."""
 
-    cause: Cause = Field(description="`unanswered`: the call was cut off before an answer, so the hold is released.")
+    cause: Cause = Field(
+        description="`unanswered`: the call was cut off before an answer, so the reservation is released."
+    )
     detail: str = Field(max_length=1_000, pattern=r"^[ -~]*$")
     usage: dict[str, Any] | None = Field(default=None, description="The provider's usage object, if it sent one.")
     broken: bool = Field(
-        default=False, strict=True, description="The provider broke the stream, so the hold ends at the call's expiry."
+        default=False,
+        strict=True,
+        description="The provider broke the stream, so the reservation ends at the call's expiry.",
     )
 
 

@@ -128,5 +128,5 @@ def open_review(caller: Meter, run: Id, body: NewReview, attempt_id: _OwnAttempt
 
 @router.post("/runs/{run}/decision", response_model=wire.RecordResult)
 def decide_review(caller: Meter, run: Id, body: Decision) -> Response:
-    """Bill or waive an expired call, and release its hold. Scope: `meter`."""
+    """Bill or waive an expired call, and release its reservation. Scope: `meter`."""
     return caller.respond(lambda session: reviews.decide(session, run, body))

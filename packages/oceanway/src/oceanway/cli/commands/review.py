@@ -36,7 +36,7 @@ def review(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the charges and change nothing.")] = False,
     yes: YesOption = False,
 ) -> ExitCode:
-    """List the calls in review, or bill or waive them and release their holds. Repeat --usage for each unit.
+    """List the calls in review, or bill or waive them and release their reservations. Repeat --usage for each unit.
 
     Without RUN, it shows a preview and asks. --bill then leaves out unanswered calls, and bills another model's
     answers only with --price-book. Exits with 7 if it has to leave a selected call in review.
@@ -67,7 +67,7 @@ def review(
         calls = in_review(client, start, end, cause=cause, account=account)
         if bill is None:
             free = sum(one["cause"] == "unanswered" for one in calls)
-            rest = [f"Unanswered calls, which hold nothing: {free}"] if free else []
+            rest = [f"Unanswered calls, which reserve nothing: {free}"] if free else []
             output.emit({"reviews": calls}, table(calls, "detail"), f"Calls in review: {len(calls) - free}", *rest)
             return ExitCode.DONE
         calls = [one for one in calls if cause or not bill or one["cause"] != "unanswered"]

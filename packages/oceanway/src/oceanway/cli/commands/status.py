@@ -76,7 +76,7 @@ def status(
     if calls := calls[:served]:
         table = Table(("call in review", *REVIEW_KEYS[1:]), [[one[name] for name in REVIEW_KEYS] for one in calls])
         listed += [table, f"{len(calls)} of {served} calls in review; see `oceanway review`"]
-    free = f"Unanswered calls, which hold nothing: {call_count - served}; see `oceanway review --cause unanswered`"
+    free = f"Unanswered calls, which reserve nothing: {call_count - served}; see `oceanway review --cause unanswered`"
     if most:
         tenant = "" if most["tenant"] == "default" else f" of tenant {most['tenant']}"
         free += f"\nAccount {most['account']}{tenant} has the most: {most['count']}"
@@ -89,7 +89,7 @@ def status(
 
 
 async def _read_destinations(settings: Settings) -> tuple[dict[Database, list[DestinationRecord]], str | None]:
-    """Also returns the message of the first database that is held."""
+    """Also returns the message of the first database that is paused after a restore."""
     from seapost.internal import copies  # noqa: PLC0415 - for this command alone
     from seapost.internal import status as store  # noqa: PLC0415
 

@@ -1,8 +1,16 @@
-"""Metering's consumer of execution and gateway events, which share one fence per attempt (MTR-01 to MTR-09).
+"""Turns events about an attempt of a run into work items for metering's workers (MTR-01 to MTR-09).
 
-Before the transaction, it reads the attempt's manifest from execution and compares it with the event (AMB-35). The
-transaction locks the fence and the lane, compares the event with its watermark, and writes the changes with the receipt
-(TX-17). Usage goes to the eligibility lane, and cost to a lane of its own.
+Two producers report on each attempt, in any order: execution says whether it is eligible for billing, and the gateway
+says which evidence of usage and cost is available. The specification's terms for keeping them in order are:
+
+- A *lane* is a series of work items for one attempt, of which only the newest counts. Execution's events and usage go
+  to the attempt's eligibility lane. Each cost dimension of each deployment has a lane of its own.
+- A *watermark* is the highest version that a lane has accepted from one source of events.
+- The *fence* is the row that all lanes of an attempt lock, so that one transaction at a time changes them.
+
+Before the transaction, the consumer reads the attempt's manifest from execution and compares it with the event
+(AMB-35). The transaction locks the fence and the lane (TX-17). An event above its watermark advances the lane, which
+creates a work item. An older one changes nothing. Both get a receipt that records the lane's state.
 """
 
 from __future__ import annotations
@@ -71,7 +79,10 @@ def build_inbox(reader: Reader) -> DecidingInbox:
 
 
 def accept(_transaction: Connection[Any], _event: Event, context: Deciding) -> Receipt:
-    """Accept an event from either source. The inbox answers redeliveries without calling this.
+    """Advance the event's lane if the event is newer than its watermark, and return the receipt.
+
+    The lane changes only in memory here, and `LaneRound` writes it after the transaction's last event. The inbox
+    answers redeliveries without calling this.
 
     Raises:
         Reject: a different event with this version was already accepted (MTR-07).

@@ -81,7 +81,7 @@ def recorded(reported: object) -> object:
         return cast("object", reported)
     try:
         found = usage_of(cast("object", reported))
-    except TypeError, RecursionError:  # this is anybody's JSON, not an SDK's object
+    except TypeError, RecursionError:  # this is arbitrary JSON, not an SDK's object
         raise InvalidValue("usage", "is in a response with an ID, type or count of the wrong type") from None
     return cast("object", found) if isinstance(found, Mapping) else as_dict(found) or found
 
