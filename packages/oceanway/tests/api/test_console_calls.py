@@ -118,8 +118,8 @@ async def test_an_open_call_shows_its_hold(settings):
     operator = browser_of(settings)
     rows = {row[0]: row for row in await all_rows(operator, "/account/calls", id=f"ow.api/{TENANT}|{ACCOUNT}")}
     assert [[rows[name][column] for column in (2, 4)] for name in ("open", "cut", "decided", "plain")] == [
-        ["open", "0.25 USD held"],
-        ["in review", "0.25 USD held"],
+        ["open", "0.25 USD reserved"],
+        ["in review", "0.25 USD reserved"],
         ["billed", "in its new run"],
         ["settled", "0.000228 USD"],
     ]

@@ -1,4 +1,4 @@
--- Purpose: periodic events and their next tick. One that the applied code lacks is listed only while a process runs it.
+-- Purpose: periodic events and their next run. One that the applied code lacks is listed only while a process runs it.
 create view seapost.schedules as
 select s.application, s.name, s.cron, s.timezone, s.next_at, s.last_at, s.failure,
     greatest(0, date_part('epoch', c.now + s.ahead - s.next_at)) as overdue_seconds,

@@ -1,4 +1,5 @@
--- Purpose: makes the message of a hold name an application's own command `restored`, which covers all its databases.
+-- Purpose: makes the message of a paused database name an application's own command `restored`, which covers all its
+-- databases.
 -- Locks: the database_role row.
 -- Errors: 23502 the name is null.
 create or replace function seapost.database_set_program_v1(p_program text)

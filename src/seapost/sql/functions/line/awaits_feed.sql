@@ -1,7 +1,7 @@
 -- Purpose: whether these deliveries to the active version would overtake events that no delivery brings: those that
 -- its first rebuild is applying, or that were routed to the former version. The command that applies them may have
--- died, so they hold the line only for 30 s after its last step. One that a rebuild or follower could not apply holds
--- it until it is applied, a rebuild has skipped it and gone on, or the next rebuild begins (ORD-02).
+-- died, so they block the serial queue only for 30 s after its last step. One that a rebuild or follower could not
+-- apply blocks it until it is applied, a rebuild has skipped it and gone on, or the next rebuild begins (ORD-02).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.line_awaits_feed(p_name text, p_version text, p_event_ids uuid[])

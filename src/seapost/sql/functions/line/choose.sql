@@ -1,5 +1,5 @@
--- Purpose: chooses and locks the next deliveries of the line whose routes are `p_routes`, in the order of their event
--- IDs; null while another batch is leased, or its first delivery backs off or is quarantined. The batch ends at a
+-- Purpose: chooses and locks the next deliveries of the serial queue whose routes are `p_routes`, in the order of their
+-- event IDs; null while another batch is leased, or its first delivery backs off or is quarantined. The batch ends at a
 -- quota, and with a delivery that has failed, since the rest may well come back untried. A suspect goes alone, so that
 -- a crash counts against its cause only. Batches shrink eightfold each time their deliveries come back so (ORD-02).
 -- Locks: the advisory lock "line", without waiting; the chosen delivery_ready rows, SKIP LOCKED.

@@ -1,6 +1,7 @@
--- Purpose: the part of a claim that concerns the destination's lines. It returns the next batch of one line, in order,
--- or else `members`, which the rest of the claim must pass over. Then `row_ids` is null if another route may have
--- deliveries, and empty if not. A line's suspects come in their place, and its probe is its first delivery (ORD-02).
+-- Purpose: the part of a claim that concerns the destination's serial queues. It returns the next batch of one serial
+-- queue, in order, or else `members`, which the rest of the claim must pass over. Then `row_ids` is null if another
+-- route may have deliveries, and empty if not. A serial queue's suspects keep their position, and its probe is its
+-- first delivery (ORD-02).
 -- Locks: those of line_choose.
 -- Errors: those of line_choose.
 create or replace function seapost.line_claim(

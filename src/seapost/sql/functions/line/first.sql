@@ -1,4 +1,5 @@
--- Purpose: the first event that a version's line has yet to deliver, and that must not be overtaken; or null (ORD-02).
+-- Purpose: the first event that a version's serial queue has yet to deliver, and that must not be overtaken; or null
+-- (ORD-02).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.line_first(p_name text, p_version text)

@@ -1,4 +1,5 @@
--- Purpose: the projection versions whose line waits at its first event, with that event's last error (ORD-02). `state`:
+-- Purpose: the projection versions whose serial queue waits at its first event, with that event's last error (ORD-02).
+-- `state`:
 --   quarantined  it is not tried again.
 --   failing      its handler has failed, or its lease has expired twice in a row.
 --   retried      it backs off for another reason, such as an outage or a version that is not registered or served.

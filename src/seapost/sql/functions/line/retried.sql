@@ -1,4 +1,5 @@
--- Purpose: gives the requeued deliveries of lines their standing, from their last attempt that was tried (ORD-02).
+-- Purpose: gives the requeued deliveries of serial queues their standing, from their last attempt that was tried
+-- (ORD-02).
 --   0  it has not been tried.
 --   1  it has failed, and later events wait for it. So it backs off for 3 s at most, and longer only if the failure
 --      lasts. One that has been lost three times in a row may kill its worker, and keeps its whole backoff.

@@ -1,7 +1,7 @@
 -- Purpose: the last event that a rebuild or follower may apply to a version, or null for no limit. Other databases
 -- deliver only the types of the version that readers see. A version that handles more must not pass the last fetch
 -- from them, or it would apply the events of the next fetch after newer ones. Nor may a former version pass the
--- deliveries that its line still has (AMB-39, ORD-02).
+-- deliveries that its serial queue still has (AMB-39, ORD-02).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.projection_held_after_v1(p_name text, p_version text)

@@ -1,5 +1,5 @@
--- Purpose: records whether a projection version takes its deliveries in any order, or in a line. Changes are audited
--- (ORD-02, ORD-03).
+-- Purpose: records whether a projection version takes its deliveries in any order, or in a serial queue. Changes are
+-- audited (ORD-02, ORD-03).
 -- Locks: the projection_concurrent row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.projection_set_concurrent_v1(

@@ -1,4 +1,4 @@
--- Purpose: acts on the preview of a new reconcile job. Missing receipts hold an ordered destination, because batches
+-- Purpose: acts on the preview of a new reconcile job. Missing receipts suspend an ordered destination, because batches
 -- follow event IDs and not revisions. Receipts for unknown events raise the revision floor. They name no key or
 -- revision, so the floor allows 1,000 lost revisions for each, above the highest counter.
 -- Locks: the advisory lock "destination", exclusive; the destination_setting and revision_floor rows.

@@ -1,6 +1,6 @@
 -- Purpose: releases the destination of a reconcile job that has compared everything, and records the newest receipt
--- that the consumer still had, for dispatchers to check. Returns false while a held destination has leases, because
--- their deliveries could overtake the queued ones.
+-- that the consumer still had, for dispatchers to check. Returns false while a suspended destination has leases,
+-- because their deliveries could overtake the queued ones.
 -- Locks: those of delivery_recover_v2 and reconcile_release.
 -- Errors: none.
 create or replace function seapost.reconcile_finish(p_job seapost.redelivery_job)

@@ -1,5 +1,6 @@
--- Purpose: ends the hold of a destination, and deletes its latest receipts acknowledged up to `p_as_of`. The head of
--- each key is chosen again, so that none is claimed before the lower revisions that were queued during the hold.
+-- Purpose: ends the suspension of a destination, and deletes its latest receipts acknowledged up to `p_as_of`. The head
+-- of each key is chosen again, so that none is claimed before the lower revisions that were queued during the
+-- suspension.
 -- Returns whether receipts were marked as lost.
 -- Locks: the advisory lock "destination", exclusive; the destination_setting row; those of ordering_enqueue.
 -- Errors: none.

@@ -1,6 +1,6 @@
 -- Purpose: records that the destination's consumer lacks a receipt that was acknowledged at `p_acknowledged_at`. An
--- ordered destination is then held until it is reconciled. Returns false if a reconciliation has covered that receipt
--- since.
+-- ordered destination is then suspended until it is reconciled. Returns false if a reconciliation has covered that
+-- receipt since.
 -- Locks: the advisory lock "destination", exclusive; the destination_setting row.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument or unknown destination.
 create or replace function seapost.reconcile_require_v1(p_destination text, p_acknowledged_at timestamptz, p_actor text)

@@ -1,4 +1,4 @@
--- Purpose: accepts that the destination's consumer has lost receipts, and ends the hold without a reconciliation.
+-- Purpose: accepts that the destination's consumer has lost receipts, and ends the suspension without a reconciliation.
 -- Returns whether a loss had been detected. Audited.
 -- Locks: those of reconcile_release.
 -- Errors: SP012 wrong isolation level, SP013 invalid actor or unknown destination.

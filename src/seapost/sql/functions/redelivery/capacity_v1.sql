@@ -1,7 +1,7 @@
 -- Purpose: how many more deliveries a job may queue for each of these destinations, or null without a backpressure
 -- limit. Jobs fill at most half of a watermark, so that they do not make the application's appends fail. `p_heads_only`
 -- ignores blocked deliveries, which cannot leave the queue until their quarantined head is redelivered. A destination
--- held for lost receipts has no limit, because nothing leaves its queue before the job ends.
+-- suspended for lost receipts has no limit, because nothing leaves its queue before the job ends.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.redelivery_capacity_v1(p_destinations text[], p_heads_only boolean default false)

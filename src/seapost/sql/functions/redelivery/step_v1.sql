@@ -3,7 +3,7 @@
 -- it. `p_envelopes` are the purged events among them, in any order. A null `p_last` finishes the job, except that the
 -- retirement of a whole destination starts another pass if deliveries are left. That of a selection keeps its cursor
 -- until the batch's leases have ended, or with `lastAttempt` are marked. A reconciliation waits for the leases of a
--- held destination. A running delivery counts as processed once its attempt is marked as the last.
+-- suspended destination. A running delivery counts as processed once its attempt is marked as the last.
 -- Locks: the advisory locks "retention hold", shared, and "redelivery"; the job's row; its authorization's row, shared;
 -- for a retirement the advisory lock "delivery set", shared, and the queue rows; those of reconcile_finish.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument, SP070 not authorized, SP071 the routes do not allow the

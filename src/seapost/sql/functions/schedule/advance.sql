@@ -1,5 +1,6 @@
--- Purpose: puts all schedules ahead by these seconds, or with null as far as the first next tick, for seapost.testing.
--- Returns the seconds; null if there is no tick. No role is granted it.
+-- Purpose: puts all schedules ahead by these seconds, or with null as far as the earliest next run, for
+-- seapost.testing.
+-- Returns the seconds; null if there is no run. No role is granted it.
 -- Locks: the schedule rows.
 -- Errors: none.
 create or replace function seapost.schedule_advance(p_seconds double precision)

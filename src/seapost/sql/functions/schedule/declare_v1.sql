@@ -1,15 +1,15 @@
--- Purpose: records a periodic event, and returns it as stored. `p_next_at` is its first tick after now. `p_occasion` is
--- apply, start or run. Another expression or time zone replaces the stored one when no tick is due, and it is applied,
--- or a process starts with it and it is not the former one, or the stored one is no longer held. That is held while a
+-- Purpose: records a periodic event, and returns it as stored. `p_next_at` is its first run after now. `p_occasion` is
+-- apply, start or run. Another expression or time zone replaces the stored one when no run is due, and it is applied,
+-- or a process starts with it and it is not the former one, or the stored one is no longer in use. It is in use while a
 -- process has it, and for an hour after an apply until one does. So the newest code wins during a rollout, and the
--- running code after it. A removed schedule returns when it is applied or has been gone for an hour, without the ticks
--- of its absence. `is_outdated`: the caller has another expression, and the tick is from a time that a restore has
+-- running code after it. A removed schedule returns when it is applied or has been gone for an hour, without the runs
+-- of its absence. `is_outdated`: the caller has another expression, and the run is from a time that a restore has
 -- skipped, so the stored expression may have been replaced by then (PER-01).
--- If the former expression returns before another tick was appended, it resumes at the tick that it was waiting for,
--- unless that is over a day old. So a failed deployment skips no tick.
--- A caller whose expression has been replaced is never told that a tick is due. It takes the schedule back as above, or
--- when an applied expression has no process a minute after its tick. The other expression's due ticks are then dropped,
--- so `p_next_at` should be the caller's first tick from the earliest of those on.
+-- If the former expression returns before another run was appended, it resumes at the run that it was waiting for,
+-- unless that is over a day old. So a failed deployment skips no run.
+-- A caller whose expression has been replaced is never told that a run is due. It takes the schedule back as above, or
+-- when an applied expression has no process a minute after its run. The other expression's due runs are then dropped,
+-- so `p_next_at` should be the caller's first run from the earliest of those on.
 -- Locks: the schedule row.
 -- Errors: SP013 invalid occasion; 23502 or 23514 another argument is invalid.
 create or replace function seapost.schedule_declare_v1(

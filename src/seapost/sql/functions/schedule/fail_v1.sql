@@ -1,4 +1,4 @@
--- Purpose: records why the tick that is due could not be appended, for status. The tick stays due.
+-- Purpose: records why the run that is due could not be appended, for status. The run stays due.
 -- Locks: the schedule row.
 -- Errors: none.
 create or replace function seapost.schedule_fail_v1(p_application text, p_name text, p_due_at timestamptz, p_why text)

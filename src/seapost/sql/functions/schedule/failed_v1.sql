@@ -1,5 +1,5 @@
--- Purpose: those of a scheduled task's last 1,000 ticks that have failed and wait for a retry, with the envelopes from
--- which their hooks are made (PER-01, TSK-06). The limit bounds the cost of a long history.
+-- Purpose: those of a scheduled task's last 1,000 runs that have failed and wait for a retry, with the envelopes from
+-- which their failure tasks are made (PER-01, TSK-06). The limit bounds the cost of a long history.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.schedule_failed_v1(p_seed uuid)

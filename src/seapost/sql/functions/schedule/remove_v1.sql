@@ -1,5 +1,5 @@
 -- Purpose: removes an application's periodic events other than these, and with `p_exclusive` those of all other
--- applications. A process that still has one keeps appending its ticks.
+-- applications. A process that still has one keeps appending its runs.
 -- Locks: the schedule rows.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.schedule_remove_v1(

@@ -1,4 +1,4 @@
--- Purpose: links the oldest ready manifest: each wanted event that is not accounted for gets a place in the order of
+-- Purpose: links the oldest ready manifest: each wanted event that is not accounted for gets a position in the order of
 -- release, whether or not it has arrived. A manifest of events that were republished for another subscriber lists
 -- nothing. The other kinds are recorded as skipped. Returns false if no manifest is ready.
 -- Locks: the caller holds the advisory lock "intake".

@@ -1,8 +1,8 @@
--- Purpose: appends stored events to the outbox, in the order of their places. An ordered event stays while an earlier
--- one of its key is missing, has no route, or waits in another stream, and if stream_hold takes it. Returns `full` if a
--- destination's backlog stopped it, `more` if another call would append more, and otherwise `idle`. An event that the
--- outbox refuses becomes a rejection. The destinations in `p_withheld` get none of the events. Unless it is
--- null, stream_routes may withhold further ones from single types.
+-- Purpose: appends stored events to the outbox, in the order of their positions. An ordered event stays while an
+-- earlier one of its key is missing, has no route, or waits in another stream, and if stream_hold takes it. Returns
+-- `full` if a destination's backlog stopped it, `more` if another call would append more, and otherwise `idle`. An
+-- event that the outbox refuses becomes a rejection. The destinations in `p_withheld` get none of the events. Unless it
+-- is null, stream_routes may withhold further ones from single types.
 -- Locks: those of stream_positions and outbox_append_prepared_v1; the caller holds the advisory lock "intake".
 -- Errors: SP001 no active delivery set.
 create or replace function seapost.stream_release(

@@ -1,5 +1,5 @@
 -- Purpose: advances the keys of released events to their positions. A key keeps its highest revision. A late event
--- leaves the key's place in its chain as it is, or the next late event of its own chain would seem to be in order.
+-- leaves the key's position in its chain as it is, or the next late event of its own chain would seem to be in order.
 -- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.
 create or replace function seapost.stream_remember(p_positions jsonb, p_event_ids uuid[])

@@ -1,5 +1,5 @@
 -- Purpose: reads a linked manifest again for the kinds that were skipped at its time and are wanted now. Their events
--- are awaited, and get their places from the manifests of the republication. A chain has no manifest between
+-- are awaited, and get their positions from the manifests of the republication. A chain has no manifest between
 -- this one and its predecessor, so all of that time is accounted for.
 -- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.

@@ -1,4 +1,4 @@
--- Purpose: makes it this tenant's turn again, because its delivery came back untried. A consumer that has a place for
+-- Purpose: makes it this tenant's turn again, because its delivery came back untried. A consumer that has a slot for
 -- every second claim would otherwise serve only every second tenant.
 -- Locks: the tenant_turn row, SKIP LOCKED.
 -- Errors: none.

@@ -3,7 +3,7 @@
 --   changed (AUT-08). Sets the limit of open tasks if one is given. p_reach is `own`, `all` or null (AUT-15).
 --   Returns JSON without the token.
 -- Locks: unique keys of the created objects; the quota row if a limit is given; the namespace row.
--- Errors: OB026 a name, an action, the limit, or a reach that is not stated.
+-- Errors: OB026 a name, an action, the limit, or a visibility that is not stated.
 create or replace function orbit.access_bootstrap_v3(
     p_namespace text, p_application text, p_queues text[], p_credential_name text, p_token_sha256 bytea,
     p_actions text[], p_max_open_tasks integer, p_reach text

@@ -1,10 +1,10 @@
--- Purpose: gives a reach to an application's credentials that subscribe, or both submit and work (AUT-17). `own` also
---   limits the others, except those that only work. It never widens a limited one. A subscription that becomes limited
---   loses the other applications' results that wait in its window; acknowledged deliveries stay as evidence. Returns
---   the IDs of the changed credentials.
+-- Purpose: sets the visibility of an application's credentials that subscribe, or both submit and work (AUT-17). `own`
+--   also limits the others, except those that only work. It never widens a limited one. A subscription that becomes
+--   limited loses the other applications' results that wait in its window; acknowledged deliveries stay as evidence.
+--   Returns the IDs of the changed credentials.
 -- Locks: the namespace's queues, which keeps subscriptions from being created; each credential, then its
 --   subscriptions by ID and their deliveries
--- Errors: OB026 no such application or reach
+-- Errors: OB026 no such application or visibility
 create or replace function orbit.admin_state_reach_v1(p_namespace text, p_application text, p_reach text)
 returns setof text
 language plpgsql

@@ -2,7 +2,8 @@
 --   p_expires_in_seconds, or never if that is null. p_reach is `own`, `all` or null (AUT-15).
 --   Returns its body as JSON, without the token, which only the caller knows.
 -- Locks: the namespace row.
--- Errors: OB006 an unknown queue, OB026 no such application, a value that is not allowed or a reach that is not stated.
+-- Errors: OB006 an unknown queue, OB026 no such application, a value that is not allowed or a visibility that is not
+--   stated.
 create or replace function orbit.credential_issue_v3(
     p_namespace text, p_application text, p_name text, p_token_sha256 bytea, p_actions text[], p_all_queues boolean,
     p_queues text[], p_expires_in_seconds integer, p_reach text

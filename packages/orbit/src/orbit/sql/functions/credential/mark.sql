@@ -1,5 +1,5 @@
--- Purpose: if p_own_results, limits a credential that this transaction has issued. Refuses it if it would reach another
---   application, or be reached by one, although no operator has said so (AUT-16). Takes and returns its body.
+-- Purpose: if p_own_results, limits a credential that this transaction has issued. Refuses it if it would see another
+--   application, or be seen by one, although no operator has said so (AUT-16). Takes and returns its body.
 -- Locks: the credential; the namespace row, so that concurrent issues see each other.
 -- Errors: OB026.
 create or replace function orbit.credential_mark(p_body text, p_own_results boolean)

@@ -1,5 +1,5 @@
--- Purpose: replaces a credential with one that has the same application, name, actions, scope, lifetime, reach and task
---   keys (IDM-13). The old one expires after at most p_grace_seconds (OPS-04) and still owns its subscriptions
+-- Purpose: replaces a credential with one that has the same application, name, actions, scope, lifetime, visibility and
+--   task keys (IDM-13). The old one expires after at most p_grace_seconds (OPS-04) and still owns its subscriptions
 --   (AUT-09). Returns the new one's body as JSON, without the token.
 -- Locks: the old credential.
 -- Errors: OB026 no such credential; it is revoked, has ended or was rotated already; the grace is out of range.

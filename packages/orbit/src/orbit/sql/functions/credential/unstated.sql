@@ -1,4 +1,4 @@
--- Purpose: the valid credentials that reach another application although no operator has said so, with the shared
+-- Purpose: the valid credentials that see another application although no operator has said so, with the shared
 --   queue (AUT-16). `orbit migrate up` runs this body on earlier schemas, so it calls no function of Orbit, and leaves
 --   own_results and all_results unqualified: where a column is missing, the enclosing query supplies it.
 -- Locks: none

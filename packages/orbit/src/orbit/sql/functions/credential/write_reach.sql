@@ -1,4 +1,4 @@
--- Purpose: stores and audits whether a credential reaches its `own` application or `all` (AUT-15). Null does nothing.
+-- Purpose: stores and audits whether a credential sees its `own` application or `all` (AUT-15). Null does nothing.
 -- Locks: the credential.
 -- Errors: OB026 another value.
 create or replace function orbit.credential_write_reach(p_credential_id text, p_reach text)

@@ -1,5 +1,5 @@
--- Purpose: claims a new ID, stores an open call and holds its reservation. Uses the version in effect if p_version
---   is null. A call of a free model holds nothing.
+-- Purpose: claims a new ID, stores an open call and reserves its funds. Uses the version in effect if p_version
+--   is null. A call of a free model reserves nothing.
 -- Locks: the ID, so a concurrent duplicate waits; then the account.
 -- Errors: OW001 a run that bypassed the API has the ID; OW008 the balance, less open debt, does not cover the amount,
 --   or as limit_check.

@@ -1,6 +1,6 @@
--- Purpose: ends an open call: swaps its hold for its exact cost, even above the balance, and adds it to a window. A
---   failed call with usage keeps its hold for a run of its own, because metering decides whether it is charged.
---   Stores the reports of p_call too. An expired call of an attempt or the LiteLLM plug-in gets a review.
+-- Purpose: ends an open call: swaps its reservation for its exact cost, even above the balance, and adds it to a
+--   window. A failed call with usage keeps its reservation for a run of its own, because metering decides whether it is
+--   charged. Stores the reports of p_call too. An expired call of an attempt or the LiteLLM plug-in gets a review.
 -- Locks: the account, then its window; the caller holds the call.
 -- Errors: OW003 as call_cost.
 create or replace function api.call_close(p_call api.call, p_outcome text)

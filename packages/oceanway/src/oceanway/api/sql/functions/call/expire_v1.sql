@@ -1,5 +1,5 @@
 -- Purpose: closes calls that are past their expiry. One with reported usage counts as succeeded. A broken stream is
---   closed already; it loses its hold, and stays in review.
+--   closed already; it loses its reservation, and stays in review.
 -- Locks: the calls, skipping locked ones; then their accounts in order.
 -- Errors: none.
 -- Returns: how many calls it handled.

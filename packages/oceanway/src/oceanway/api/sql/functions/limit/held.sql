@@ -1,4 +1,5 @@
--- Purpose: what an unsettled call or run takes of a limit: its hold, or the cost of its latest report if that is more.
+-- Purpose: what an unsettled call or run takes of a limit: its reservation, or the cost of its latest report if that is
+--   more.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.limit_held(p_reserved numeric, p_price_book bigint, p_reports jsonb)

@@ -1,4 +1,4 @@
--- Purpose: releases the holds of the reviews that these records decide, and takes them again for freed records.
+-- Purpose: releases the reservations of the reviews that these records decide, and takes them again for freed records.
 -- Locks: the calls, then their accounts, both in order; the caller holds the records.
 -- Errors: none.
 create or replace function api.review_follow(p_records text[])

@@ -1,7 +1,7 @@
--- Purpose: closes a call as expired, but keeps its hold until a record bills or waives it. If the call has already
---   expired, its hold is taken again. The cause `unanswered` keeps no hold, and a broken stream keeps it no longer than
---   an open call would. A whole run becomes a call, and keeps no hold, because the pipeline releases it. The provider's
---   count replaces a call's interim report. A repetition changes nothing.
+-- Purpose: closes a call as expired, but keeps its reservation until a record bills or waives it. If the call has
+--   already expired, its reservation is taken again. The cause `unanswered` keeps no reservation, and a broken stream
+--   keeps it no longer than an open call would. A whole run becomes a call, and keeps no reservation, because the
+--   pipeline releases it. The provider's count replaces a call's interim report. A repetition changes nothing.
 -- Locks: the call or run, then the account.
 -- Errors: OW001 as run_end.
 create or replace function api.review_open_v2(
