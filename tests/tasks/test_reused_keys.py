@@ -93,7 +93,7 @@ async def test_the_console_sends_no_earlier_call_without_its_warning(database):
     with database.connect() as connection:
         later = clicks.load.using(unique=18).enqueue(connection, 6)
     answer = await browser.post("/deliveries/action", data=fields(before), follow_redirects=True)
-    assert ("later call" in before.text, LEFT_OUT in answer.text) == (False, True)
+    assert ("later job" in before.text, LEFT_OUT in answer.text) == (False, True)
     assert f"A later job, {later} (waiting)" in (await browser.get("/deliveries/preview", params=query)).text
     assert await asyncio.to_thread(clicks.run) == [6]
 
