@@ -247,7 +247,7 @@ async def misconfigured(check):
 
 async def tutorial(check):
     """The tutorial's configuration bills its call, even with the plug-in in the wrong list."""
-    page = (processes.ROOT / "docs/tutorials/bill-llm-usage.md").read_text()
+    page = (processes.ROOT / "docs/oceanway/tutorial.md").read_text()
     text = page.partition("```yaml\n")[2].partition("```")[0].replace("  callbacks:", "  success_callback:")
     proxy = check.proxy("tutorial", {}, text=text)
     await asyncio.gather(proxy.start(), check.books.publish_prices("large-model", PRICES, per=10**6))

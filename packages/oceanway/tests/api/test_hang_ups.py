@@ -9,7 +9,7 @@ from fastapi import HTTPException
 from pydantic import BaseModel
 
 from oceanway.client import AsyncClient, InvalidRequest, Unavailable
-from packages.oceanway.tests.kit.recipes import recipes, tutorial
+from packages.oceanway.tests.kit.recipes import examples, recipes, tutorial
 from tests.kit.cancelling import cancel_at_each_await
 from tests.providers import answers
 
@@ -107,6 +107,17 @@ def test_the_tutorial_and_the_tool_loop_bill_whole_responses(client):
     replies = iter([["a"], ["b"], []])
     recipes()["run_tools"](client, "acme", lambda _: answers.response(), lambda _: next(replies), [])
     assert books(client) == (0, WHOLE / 2 + WHOLE + SEARCH + 3 * WHOLE)
+
+
+@pytest.mark.usefixtures("service")
+def test_the_examples_of_the_metering_page_run(client, monkeypatch):
+    """They bill a corrected call, an estimated one, a record and a tagged call."""
+    monkeypatch.setattr("oceanway.client.Client", lambda: client)
+    names = {"ask_model": answers.response}
+    exec(examples("metering.md"), names)  # noqa: S102 - the manual's code
+    corrected, input_only = Decimal("0.0026"), Decimal("0.0024")
+    assert books(client) == (0, corrected + WHOLE + 2 * input_only)
+    assert [run.total for run in names["page"].runs] == [input_only]
 
 
 @pytest.mark.scenario(cases=1)

@@ -10,7 +10,7 @@ import pytest
 
 from oceanway.client import InvalidRequest
 
-MANUAL = Path(__file__).parents[4] / "docs/oceanway/import.md"
+MANUAL = Path(__file__).parents[4] / "docs/oceanway/imports.md"
 TOKENS = {
     "input_tokens": 2,
     "cached_input_tokens": Decimal("0.2"),

@@ -11,10 +11,10 @@ from tests.kit.tree import ROOT
 
 DOCS: Final = ROOT / "docs"
 MANUAL: Final = "orbit/api.md"
-SDK: Final = "orbit/sdk.md"
+SDK: Final = "orbit/consumers.md"
 OPERATING: Final = "orbit/operations.md"
-REPORT: Final = "orbit/overview.md"
-OURS: Final = (MANUAL, SDK, OPERATING, REPORT)
+REPORT: Final = "../design/orbit.md"
+OURS: Final = (MANUAL, SDK, OPERATING, REPORT, "orbit/tutorial.md", "orbit/workers.md", "orbit/customers.md")
 
 # Requirement, page, and what the page must say, as patterns over its text on one line.
 STATEMENTS: Final = (

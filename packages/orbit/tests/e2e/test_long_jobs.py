@@ -107,7 +107,7 @@ async def test_a_runner_sends_new_progress_early_and_drops_what_is_invalid(acces
 @pytest.mark.scenario
 async def test_the_manuals_transcription_service_works(access, orbit_scene, orbit_database, tmp_path):
     """A customer's only job starts beside another's backlog, and shows its progress."""
-    section = (ROOT / "docs/orbit/sdk.md").read_text(encoding="utf-8").partition("### Long jobs")[2]
+    section = (ROOT / "docs/orbit/workers.md").read_text(encoding="utf-8").partition("## Long tasks")[2]
     command, program = re.findall(r"```\w+\n(.*?)```", section.replace("transcripts", QUEUE), re.DOTALL)[:2]
     arguments = command.replace("shop", orbit_scene.namespace).split()[1:]
     assert commands.orbit(*arguments, "--dsn", orbit_database.dsn, folder=tmp_path).code == 0

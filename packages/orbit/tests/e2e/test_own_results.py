@@ -77,8 +77,8 @@ def test_a_customer_receives_only_its_own_results(orbit_scene, orbit_server, cus
 
 def test_the_manual_sets_up_a_working_customer(orbit_scene, orbit_server, cli):
     """It subscribes, submits, receives, reads and cancels, but reads no task of the seller."""
-    section = (ROOT / "docs/orbit/operations.md").read_text(encoding="utf-8").partition("Serve outside customers\n")[2]
-    commands = section.split("```")[1].removeprefix("sh\n").replace("\\\n", "").splitlines()
+    page = (ROOT / "docs/orbit/customers.md").read_text(encoding="utf-8")
+    commands = page.split("```")[1].removeprefix("sh\n").replace("\\\n", "").splitlines()
     cli("bootstrap --namespace shop --application web --queue billing --event-access")
     *_, printed = (cli(line.removeprefix("orbit ")) for line in commands)
     access, seller = (orbit_server.base_url, holder(printed).token), Scene(orbit_scene.connection, namespace="shop")
