@@ -1,4 +1,7 @@
-"""The last release's README, pages and examples work with today's code."""
+"""The last release's README, pages and examples work with today's code.
+
+Only that release's tests know how to follow its pages, so those run, with today's source and today's kit.
+"""
 
 import os
 import pkgutil
@@ -30,10 +33,13 @@ FURTHER = (
     "e2e/test_two_services.py::test_the_tutorial_bills_an_order_and_then_a_new_event_type",
     "e2e/test_worker_examples.py",
     "django_tasks/test_webhook_page.py",
-    "../packages/orbit/tests/e2e/test_receiving_examples.py",
     "tasks/test_recipes.py",
     "tasks/test_step_examples.py",
 )
+PAGE_RUNNER = "kit/documents.py"
+"""This file, and those of the tests above, come from the release's `tests`."""
+ORBITS_EXAMPLES = "../packages/orbit/tests/e2e/test_receiving_examples.py"
+"""Today's, because it reads no page, and sets up its server through Orbit's internals."""
 EXCUSED = {}
 """A test that the last release's documents cannot pass -> the names of its upgrade note, in backticks."""
 
@@ -79,16 +85,21 @@ def test_every_name_of_its_python_reference_imports(last_release):
 
 @pytest.fixture(scope="module")
 def checkout(last_release, tmp_path_factory):
-    """Today's checkout with the last release's documents. The tests are copied, because they look beside themselves."""
+    """Today's checkout with the last release's documents, and with its tests of them.
+
+    The tests are copied, because they look beside themselves.
+    """
     folder = tmp_path_factory.mktemp("checkout")
     shutil.copytree(ROOT / "tests", folder / "tests", ignore=shutil.ignore_patterns("stored"))
     shutil.copytree(ROOT / "packages", folder / "packages", ignore=shutil.ignore_patterns("src"))
     shutil.copy(ROOT / "conftest.py", folder)
     for project in (folder / "packages").iterdir():
         (project / "src").symlink_to(ROOT / "packages" / project.name / "src")
+    for name in {PAGE_RUNNER, *(one.partition("::")[0] for one in (*GETTING_STARTED, *FURTHER))}:
+        shutil.copy(last_release / "tests" / name, folder / "tests" / name)
     for name in DOCUMENTS:
         (folder / name).symlink_to(last_release / name)
-    for name in ("pyproject.toml", "src", "design"):
+    for name in ("pyproject.toml", "src", "design", "benchmarks"):
         (folder / name).symlink_to(ROOT / name)
     return folder
 
@@ -98,11 +109,11 @@ def checkout(last_release, tmp_path_factory):
     "tests",
     [
         pytest.param(GETTING_STARTED, id="getting-started"),
-        *(pytest.param([one], id=one, marks=pytest.mark.scenario) for one in FURTHER),
+        *(pytest.param([one], id=one, marks=pytest.mark.scenario) for one in (*FURTHER, ORBITS_EXAMPLES)),
     ],
 )
 def test_its_pages_and_examples_run(checkout, tests):
-    """The tests that run today's documents pass on the last release's."""
+    """The tests that ran them in that release still pass."""
     assert_announced(EXCUSED.values())
     arguments = [*(f"tests/{one}" for one in tests), *(f"--deselect=tests/{one}" for one in EXCUSED)]
     env = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_XDIST")}
