@@ -333,7 +333,7 @@ def test_the_guides_handler_writes_under_row_security(database):
     """The role of the handlers is bound by the policy."""
     engine = create_engine(database.url(), connect_args={"options": "-c role=seapost_consumer"}, poolclass=NullPool)
     inbox = seapost.Inbox("credits", transactions=SessionTransactions(sessions := sessionmaker(engine)))
-    page = (ROOT / "docs/guides/sqlalchemy.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/runtime.md").read_text(encoding="utf-8")
     [block] = re.findall(r"(?s)# app/inbox.py, with tenants\n(.*?)```", page)
     exec(block, {"sessions": sessions, "credits": inbox, "SignedUp": SignedUp, "Credit": Credit})  # noqa: S102
     connection, expected = database.connect(autocommit=True), list(enumerate(["acme", "globex"] * 3))

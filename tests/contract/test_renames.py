@@ -1,4 +1,4 @@
-"""Renamed applications, destinations and consumers are planned, and the routing guide's steps are safe."""
+"""Renamed applications, destinations and consumers are planned, and the reference on routes's steps are safe."""
 
 import json
 import re
@@ -54,8 +54,8 @@ def deliver(database, inbox):
 
 
 def guide(heading):
-    """The code blocks of a section of the routing guide."""
-    section = (ROOT / "docs/guides/routing.md").read_text().split(f"### {heading}\n")[1].split("\n#")[0]
+    """The code blocks of a section of the reference on routes."""
+    section = (ROOT / "docs/reference/routes.md").read_text().split(f"### {heading}\n")[1].split("\n#")[0]
     return [textwrap.dedent(text) for text in re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)]
 
 

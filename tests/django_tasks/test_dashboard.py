@@ -11,7 +11,7 @@ from tests.kit.eventually import eventually
 
 pytestmark = pytest.mark.req("REF-05", "AMB-39")
 
-[FIRST] = [one.text for one in blocks_of(ROOT / "docs/guides/projections.md") if one.section == "In Django"]
+[FIRST] = [one.text for one in blocks_of(ROOT / "docs/advanced/projections.md") if one.section == "In Django"]
 EVENT = FIRST[: FIRST.index("sales = ")]
 NONE = EVENT + "application = seapost.Application('store')\napplication.event(Sold)"
 BOTH = FIRST + FIRST.removeprefix(EVENT).replace("sales = ", "first = sales\nsales = ").replace("1", "2")

@@ -6,9 +6,7 @@ import pytest
 
 from tests.kit.documents import ROOT, blocks_of
 
-EXAMPLE = ROOT / "examples/webhook_page/README.md"
-# tests/compat also runs this test on the last release, which has the files in its guide.
-PAGE = EXAMPLE if EXAMPLE.exists() else ROOT / "docs/guides/webhooks.md"
+PAGE = ROOT / "examples/webhook_page/README.md"
 SETTINGS = """
 INSTALLED_APPS = [f"django.contrib.{name}" for name in ("auth", "contenttypes", "sessions")]
 INSTALLED_APPS += ["seapost.django", "jobs"]

@@ -15,7 +15,7 @@ from tests.kit.database import open_directory
 from tests.kit.documents import ROOT, blocks_of
 from tests.kit.eventually import eventually
 
-APP = blocks_of(ROOT / "docs/tutorials/first-delivery.md")[0].text
+APP = blocks_of(ROOT / "docs/events/first-event.md")[0].text
 
 
 @pytest.mark.scenario

@@ -13,24 +13,23 @@ import seapost
 from seapost.database.embedded import EmbeddedServer
 from seapost.testing import FakeConsumer, run_until_idle
 from tests.kit.database import TestDatabase, open_directory
-from tests.kit.documents import BASICS, ROOT, PageRun, blocks_of, pages_with_code
+from tests.kit.documents import DOCS, ROOT, SHOP, PageRun, pages_with_code
 from tests.kit.hosting import REPORT, use_transaction_ids
 from tests.kit.kernel import Kernel
 
 ORDERS: Final = "create table public.orders (id text primary key, total numeric not null)"
 
-DOCUMENTS: Final = ROOT / "docs"
-# These run in test_basics.py and test_two_services.py.
-ELSEWHERE: Final = {*BASICS, DOCUMENTS / "guides" / "testing.md", DOCUMENTS / "tutorials" / "two-services.md"}
-RUNNABLE: Final = set(pages_with_code()) - ELSEWHERE
-# tests/compat also runs these tests on the last release, which has this tutorial in the reference.
-ANY_LANGUAGE: Final = next(
-    filter(blocks_of, [DOCUMENTS / "reference/http.md", ROOT / "examples/any_language/README.md"])
-)
-WITH_TUTORIAL: Final = {DOCUMENTS / "orbit" / "overview.md", ANY_LANGUAGE}
-TUTORIALS: Final = sorted(WITH_TUTORIAL | {page for page in RUNNABLE if page.is_relative_to(DOCUMENTS / "tutorials")})
-BACKUP: Final = DOCUMENTS / "operations" / "backup.md"
-PAGES: Final = sorted(RUNNABLE - {*TUTORIALS, BACKUP})
+# test_event_pages.py, test_two_services.py and test_readme.py run these.
+ELSEWHERE: Final = {
+    *SHOP,
+    *(DOCS / f"{name}.md" for name in ("advanced/projections", "events/two-services", "index", "start/first-task")),
+}
+FROM_NOTHING: Final = [
+    *(DOCS / f"{name}.md" for name in ("events/first-event", "orbit/tutorial", "oceanway/tutorial")),
+    ROOT / "examples/any_language/README.md",
+]
+BACKUP: Final = DOCS / "operations" / "backup.md"
+PAGES: Final = sorted(set(pages_with_code()) - {*ELSEWHERE, *FROM_NOTHING, BACKUP})
 
 
 @pytest.fixture
@@ -51,14 +50,14 @@ def test_a_page_runs_against_a_producers_database(page: Path, folder: Path, data
     connection = database.connect(autocommit=True)
     Kernel(connection).route()
     connection.execute(ORDERS)
-    with PageRun(page, folder, database.dsn) as run:
+    with PageRun(page, folder, database.dsn, tab="Queue") as run:
         run.run()
     database.assert_places()
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("page", TUTORIALS, ids=_name)
+@pytest.mark.parametrize("page", FROM_NOTHING, ids=_name)
 def test_a_tutorial_runs_from_nothing(page: Path, folder: Path) -> None:
     """Starting in an empty folder, the tutorial's commands give the results that it describes."""
     with PageRun(page, folder) as run:

@@ -12,7 +12,7 @@ from tests.kit.eventually import eventually
 
 pytestmark = pytest.mark.timeout(300)
 
-BLOCKS: Final = blocks_of(ROOT / "docs/tutorials/two-services.md")
+BLOCKS: Final = blocks_of(ROOT / "docs/events/two-services.md")
 PREPARE: Final = ("databases", "keys", "migrate shop", "migrate billing")
 DEPLOY: Final = (*PREPARE, "billing", "shop", "order")
 ROLL_OUT: Final = ("edit", "migrate again", "new shop", "refund", "status", "new billing")

@@ -14,7 +14,7 @@ ORBIT, OCEANWAY = "../packages/orbit/tests", "../packages/oceanway/tests"
 OWN_TARGET = ("browser", "install", "prometheus")
 DELIVERY = "conformance contract db/dispatcher db/inbox db/ordering db/runtime db/test_deciding* durability fault"
 DOCUMENTS = (
-    "compat/test_released_references.py contract e2e/test_basics.py e2e/test_docs.py e2e/test_readme.py"
+    "compat/test_released_references.py contract e2e/test_docs.py e2e/test_event_pages.py e2e/test_readme.py"
     f" {ORBIT}/contract/test_manuals.py"
 )
 KERNEL = {

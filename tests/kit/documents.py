@@ -10,7 +10,8 @@
 | `<!-- run, and the background prints: TEXT -->` | sh: is run, then the last background command must print it |
 | `<!-- file: NAME -->` | is saved under the name, in the page's own folder |
 
-Comments are invisible in the rendered page. `tests/contract/test_documented_usage.py` checks unmarked blocks.
+A block may stand in a tab, such as `=== "Django"`. Comments are invisible in the rendered page.
+`tests/contract/test_documented_usage.py` checks unmarked blocks.
 """
 
 import ast
@@ -40,9 +41,9 @@ from tests.kit.serving import free_port
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 BIN: Final = os.environ.get("SEAPOST_TEST_BIN") or Path(sys.executable).parent
-BASICS: Final = tuple(
-    ROOT / "docs" / "basics" / f"{name}.md" for name in ("define", "append", "handle", "retry", "test", "deploy")
-)
+DOCS: Final = ROOT / "docs"
+SHOP: Final = tuple(DOCS / "events" / f"{name}.md" for name in ("append", "handle", "testing", "routes"))
+"""These pages build one project, in this order."""
 PORTS_IN_TEXT: Final = ("8700", "8701", "9100")
 COMMAND_SECONDS_MAX: Final = 90
 STOP_SECONDS_MAX: Final = 45
@@ -50,6 +51,7 @@ REPEAT_SECONDS_MAX: Final = 90.0
 
 _PORT: Final = re.compile(rf"\b(?:{'|'.join(PORTS_IN_TEXT)})\b")
 _PLAIN_COMMAND: Final = re.compile(r"""(?:seapost|orbit|oceanway) (?!demo|dev)[\w .,:=@/"'-]+(?: #.*)?""")
+_TAB: Final = re.compile(r'^=== "(.+)"\n(?:(?: .*)?\n)*\Z', re.MULTILINE)
 _BLOCK: Final = re.compile(
     r"^(?P<indent> *)<!-- (?P<order>(?:run|file)[^>]*?) -->\n+"
     r"(?P=indent)```(?P<language>\w+)[^\n]*\n(?P<text>.*?)^(?P=indent)```$",
@@ -66,10 +68,11 @@ class Block:
     language: str
     text: str
     section: str
+    tab: str
 
 
-def blocks_of(page: Path) -> list[Block]:
-    """The blocks of a page that have such a comment, from top to bottom."""
+def blocks_of(page: Path, tab: str | None = None) -> list[Block]:
+    """The blocks of a page that have such a comment, from top to bottom. With `tab`, without those of other tabs."""
     content = page.read_text(encoding="utf-8")
     found: list[Block] = []
     for match in _BLOCK.finditer(content):
@@ -77,13 +80,14 @@ def blocks_of(page: Path) -> list[Block]:
         text = "".join(line[indent:] for line in match["text"].splitlines(keepends=True))
         above = content[: match.start()]
         section = above.rpartition("\n## ")[2].partition("\n")[0]
-        found.append(Block(above.count("\n") + 1, match["order"], match["language"], text, section))
-    return found
+        title = within[1] if indent and (within := _TAB.search(above)) else ""
+        found.append(Block(above.count("\n") + 1, match["order"], match["language"], text, section, title))
+    return [block for block in found if tab is None or block.tab in {"", tab}]
 
 
 def pages_with_code() -> Iterator[Path]:
     """Every page of the manual that has something to run."""
-    for page in sorted((ROOT / "docs").rglob("*.md")):
+    for page in sorted(DOCS.rglob("*.md")):
         if blocks_of(page):
             yield page
 
@@ -97,6 +101,7 @@ class PageRun:
         dsn: the database that python blocks find as `DSN`, commands in the variable of that name, both as a URL,
             and that SQL blocks run in; None where a page brings its own.
         variables: further environment variables of the commands.
+        tab: the tab that the reader has chosen; None for all.
     """
 
     page: Path
@@ -104,6 +109,7 @@ class PageRun:
     dsn: str | None = None
     variables: dict[str, str] = field(default_factory=dict[str, str])
     names: dict[str, Any] = field(default_factory=dict[str, Any])
+    tab: str | None = None
     _background: ExitStack = field(default_factory=ExitStack)
     _latest: _Process | None = None
     _ports: dict[str, str] = field(default_factory=lambda: {port: str(free_port()) for port in PORTS_IN_TEXT})
@@ -119,14 +125,20 @@ class PageRun:
 
     def run(self, section: str | None = None) -> None:
         """Run every block, or those under one second-level heading; a failure names page and line."""
-        blocks = [block for block in blocks_of(self.page) if section in {None, block.section}]
-        assert blocks or section is None, f"no block is run under {section}"
+        blocks = [block for block in blocks_of(self.page, self.tab) if section in {None, block.section}]
+        assert blocks, f"no block is run under {section or self.page}"
         for block in blocks:
             try:
                 self._run(block)
             except Exception as error:
                 error.add_note(f"{os.path.relpath(self.page, ROOT)}, line {block.line}")
                 raise
+
+    def save(self) -> None:
+        """Save the page's files, and run nothing."""
+        for block in blocks_of(self.page, self.tab):
+            if block.order.startswith("file: "):
+                self._run(block)
 
     def command(self, text: str) -> None:
         """Run a command of the test's own in the page's folder and environment."""
@@ -137,6 +149,7 @@ class PageRun:
         verb, _, rest = block.order.partition(" ")
         match verb.rstrip(":,"), block.language:
             case "file", _:
+                (self.folder / rest).parent.mkdir(parents=True, exist_ok=True)
                 (self.folder / rest).write_text(text, encoding="utf-8")
             case "run", "python":
                 self._python(block, text)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import seapost
 
-GUIDE = Path(__file__).parents[2] / "docs/guides/routing.md"
+GUIDE = Path(__file__).parents[2] / "docs/reference/routes.md"
 
 
 @cache

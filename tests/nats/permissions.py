@@ -15,7 +15,7 @@ def documented_permissions(name, kind="requests", guide=None):
 
     For the kind `stream`, `orders` is the publisher and any other name a subscriber.
     """
-    guide = guide or (ROOT / "docs/guides/nats.md").read_text()
+    guide = guide or (ROOT / "docs/reference/brokers.md").read_text()
 
     def subjects(label):
         item = re.search(rf"^- {label}: (.*(?:\n  .*)*)", guide, re.MULTILINE)[1].replace("billing", name)

@@ -136,7 +136,7 @@ async def test_a_replay_of_a_retrying_event_names_the_command_that_sends_it(data
 
 async def test_the_guide_shows_a_real_body(database):
     """Only the event's own values differ."""
-    shown = json.loads(re.search("```json\n(.*?)```", (ROOT / "docs/guides/webhooks.md").read_text(), re.DOTALL)[1])
+    shown = json.loads(re.search("```json\n(.*?)```", (ROOT / "docs/events/webhooks.md").read_text(), re.DOTALL)[1])
     async with shop(database) as site:
         site.add("acme")
         with site.admin.transaction():

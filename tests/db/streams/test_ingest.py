@@ -182,7 +182,7 @@ def test_sql_refuses_an_envelope_that_is_not_canonical(kernel):
 def test_the_handler_of_the_guide_answers_2xx_only_for_what_is_stored(database, connection, tmp_path, monkeypatch):
     """Each row of the guide's table."""
     monkeypatch.setenv("PAYMENTS_SECRET", secret := "whsec_" + "c2VjcmV0" * 4)
-    with PageRun(ROOT / "docs/guides/webhooks.md", tmp_path, database.dsn) as page:
+    with PageRun(ROOT / "docs/events/webhooks.md", tmp_path, database.dsn) as page:
         page.run("Receive webhooks")
 
     def post(name, body, *, age=timedelta(0), key=secret):

@@ -1,4 +1,4 @@
-"""The diagnosis explains every failure that the NATS guide lists."""
+"""The diagnosis explains every failure that the reference on NATS lists."""
 
 import re
 
@@ -13,7 +13,7 @@ from tests.kit.documents import ROOT
 @pytest.mark.req("BRK-04")
 def test_each_broker_failure_has_its_own_explanation():
     """The error code alone, `deferred`, does not tell them apart."""
-    section = (ROOT / "docs/guides/nats.md").read_text().partition("## Failures")[2].partition("\n## ")[0]
+    section = (ROOT / "docs/reference/brokers.md").read_text().partition("### Failures")[2].partition("\n#")[0]
     labels = re.findall(r"\n\| `(\w+)`", section)
     references = [one if one in {"unknown_consumer", "inbox_unavailable"} else f"{one}-{'a' * 32}" for one in labels]
     advice = {advice_for("deferred", cause_of("deferred", one)) for one in references}
