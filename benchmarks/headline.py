@@ -1,4 +1,4 @@
-"""The main results against other queues, as one table for the README."""
+"""The main results against other queues, as one table for the README and the manual."""
 
 from typing import Final
 
@@ -12,11 +12,17 @@ from benchmarks.rounds import Rounds
 
 NOTE: Final = (
     "Redis enqueues faster: it answers from memory, while Seapost waits for a durable commit. django-tasks-db runs one "
-    "task at a time, and Seapost four. The [benchmarks](docs/benchmarks/results.md) have other workloads and systems."
+    "task at a time, and Seapost four."
 )
+MORE: Final = "The [benchmarks](docs/background/benchmarks.md) have other workloads and systems."
 
 
 def summary(results: Results) -> str:
+    """The README's text."""
+    return f"{figures(results)} {MORE}"
+
+
+def figures(results: Results) -> str:
     """Five rows, all from the sections about tasks. The rows are fixed, so that noise cannot hide a loss."""
     empty, enqueue = results.rounds(EMPTY), results.rounds(ENQUEUE)
     on_postgresql = Rounds(peers.PGQUEUER.name, samples=empty.samples)

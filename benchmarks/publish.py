@@ -1,4 +1,4 @@
-"""`make bench WHAT=publish`: generate the figures of the manual and the README from the last full run."""
+"""`make bench WHAT=publish`: generate the figures of the manual, `design/` and the README from the last full run."""
 
 import argparse
 import shlex
@@ -17,6 +17,9 @@ from benchmarks.results import Results
 from benchmarks.rounds import Rounds
 
 BUILT: Final = ROOT / "build" / "bench"
+MANUAL: Final = "docs/background/benchmarks.md"
+RESULTS: Final = "design/benchmark-results.md"
+SCALING: Final = "design/scaling.md"
 BEGIN: Final = "<!-- begin: make bench WHAT=publish -->"
 END: Final = "<!-- end: make bench WHAT=publish -->"
 
@@ -71,11 +74,12 @@ def publish(built: Path, root: Path, *, force: bool = False) -> list[Path]:
         raise NothingToPublish(f"the last run was a {results.settings.name} one; run `make bench` first")
     if results.pending and not force:
         raise NothingToPublish(f"the run is incomplete; run `python -m benchmarks {' '.join(results.pending)}` first")
-    pages, folder = _pages(results), root / "docs" / "benchmarks"
-    figures = pages["results.md"].replace(f"]({CHART})", f"](../assets/{CHART})")
+    pages = _pages(results)
+    overview = pages["overview.md"].replace(f"]({CHART})", f"](../assets/{CHART})")
     files = {
-        folder / "results.md": _filled(folder / "results.md", figures),
-        folder / "scaling.md": _filled(folder / "scaling.md", pages["scaling.md"]),
+        root / RESULTS: _filled(root / RESULTS, pages["results.md"]),
+        root / SCALING: _filled(root / SCALING, pages["scaling.md"]),
+        root / MANUAL: _filled(root / MANUAL, f"{headline.figures(results)}\n\n{overview}"),
         root / "docs" / "assets" / CHART: pages[CHART],
         root / "README.md": _filled(root / "README.md", headline.summary(results)),
     }
@@ -97,13 +101,15 @@ def publish_part(built: Path, root: Path, name: str) -> list[Path]:
     failures += [f"{what}: {reason}" for one in part.workloads(results) for what, reason in one.failures.items()]
     if failures:
         raise NothingToPublish(f"{failures[0]}; repeat `{command}`")
-    page, readme = root / "docs" / "benchmarks" / "results.md", root / "README.md"
+    page, manual, readme = root / RESULTS, root / MANUAL, root / "README.md"
     before, heading, after = _figures(page).partition(part.next_heading)
     if not heading:
         raise NothingToPublish(f"{page.name} has no figures of a full run; run `make bench` first")
     text = part.text(results, is_separate=True)
     files = {page: _filled(page, f"{before.partition(text.splitlines()[0])[0]}{text}\n\n{heading}{after}")}
     if part.sections == report.TASK_SECTIONS:
+        overview = "".join(_figures(manual).partition(report.OVERVIEW_HEADING)[1:])
+        files[manual] = _filled(manual, f"{headline.figures(results)}\n\n{overview}")
         files[readme] = _filled(readme, headline.summary(results))
     return _written(files)
 
@@ -124,6 +130,7 @@ def _pages(results: Results) -> dict[str, str]:
         scaling = f"{results.provenance()}\n\n{capacity.figures(results.components)}"
     return {
         "results.md": report.page(results),
+        "overview.md": report.overview(results),
         "goals.md": f"# Goals\n\n{results.provenance()}\n\n{goals_table(results)}\n",
         "scaling.md": scaling,
         CHART: chart(results),

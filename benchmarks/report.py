@@ -1,4 +1,4 @@
-"""The results page of the manual."""
+"""The pages of results: every table for `design/`, and an overview for the manual."""
 
 from collections.abc import Mapping
 from statistics import median
@@ -95,17 +95,17 @@ ORBIT: Final = (
     "PostgreSQL directly. The rate of deliveries on one subscription is under "
     "[old snapshots](#large-tables-and-old-snapshots)."
 )
+OVERVIEW_HEADING: Final = "## Events"
 AFTER_CELERY: Final = "## More workers"
 RIVAL_NAMES: Final = {PGQUEUER.name: "PgQueuer", PROCRASTINATE.name: "Procrastinate"}
 HEADS: Final = ("ratio", "halves", "rounds", "server CPU", "client CPU")
 
 
 def page(results: Results) -> str:
-    """The results in Markdown, without goals."""
+    """The tables in Markdown, without goals and without what `overview` has."""
     systems, churn = results.systems, results.settings.churn
     parts = [
         f"{results.provenance()} {OPENING}",
-        f"![Appends, drains and latency of every system]({CHART})",
         "## Other systems",
         SYSTEMS,
         tables({title: systems.workloads[name] for name, title in TITLES.items() if name in systems.workloads}),
@@ -118,8 +118,6 @@ def page(results: Results) -> str:
         BURST,
         burst.figures(results.bursts),
         django_section(results),
-        "## Storage and memory",
-        sizes_table(results.sizes),
         "## Large tables and old snapshots",
         DECAY.format(churn=churn, half=churn // 2),
         tables(results.decay),
@@ -136,6 +134,18 @@ def page(results: Results) -> str:
     if results.problems():
         parts += ["## Not measured", table(("what", "reason"), results.problems())]
     return "\n\n".join(part for part in parts if part)
+
+
+def overview(results: Results) -> str:
+    """The chart, storage and memory."""
+    parts = (
+        OVERVIEW_HEADING,
+        f"{results.provenance()} {SYSTEMS}",
+        f"![Appends, drains and latency of every system]({CHART})",
+        "## Storage and memory",
+        sizes_table(results.sizes),
+    )
+    return "\n\n".join(parts)
 
 
 def tasks_sections(results: Results, *, is_separate: bool = False) -> str:

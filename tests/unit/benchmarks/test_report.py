@@ -1,6 +1,7 @@
 """The report names absent systems, missed goals and figures that did not converge."""
 
 import re
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,12 +17,13 @@ from benchmarks.entrants import APPEND_ONE, DRAIN, LATENCY, PGQUEUER, Entrant
 from benchmarks.formatting import quantity
 from benchmarks.goals import goals_table
 from benchmarks.handlers import against_celery, against_outbox, against_redis, peers, queue_tasks
-from benchmarks.publish import BEGIN, END, NothingToPublish, publish, publish_part, write
+from benchmarks.publish import BEGIN, END, MANUAL, RESULTS, SCALING, NothingToPublish, publish, publish_part, write
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds, Sample
 from benchmarks.sections import SECTIONS
 from benchmarks.settings import FULL, QUICK
 from seapost.harness.percentiles import percentile
+from tests.kit.tree import ROOT
 
 
 def _rounds(ours: list[float], theirs: float) -> Rounds:
@@ -96,7 +98,8 @@ def test_tasks_have_their_rows_and_goals_after_a_run_is_saved(tmp_path):
     page, goals = report.page(saved := Results.load(tmp_path)), goals_table(saved)
     assert "| atomic | 400/s | 2 × |" in page
     assert "| seapost | 30 ms | 5 × |" in page
-    assert re.findall(r"kept per finished task .* \| (.*) \|", page) == ["1,700 B", "1,800 B", "–", "500 B"]
+    kept = re.findall(r"kept per finished task .* \| (.*) \|", report.overview(saved))
+    assert kept == ["1,700 B", "1,800 B", "–", "500 B"]
     assert "atomic tasks, against Procrastinate | ≥ 2.5 × | 2 × | **missed**, by 20% |" in goals
     assert "three priorities | ≥ 0.9 × | 0.99 × | met, by 10% |" in goals
 
@@ -124,13 +127,18 @@ def test_the_chart_has_a_bar_for_each_figure() -> None:
     assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 4
 
 
+def _copy_pages(root: Path) -> None:
+    """The real pages, so that a test fails if one moves or loses its place for figures."""
+    (root / "docs/assets").mkdir(parents=True)
+    for name in (MANUAL, RESULTS, SCALING):
+        (root / name).parent.mkdir(exist_ok=True)
+        shutil.copy(ROOT / name, root / name)
+
+
 def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     """The text around generated figures is kept, and a refusal writes nothing."""
-    built, pages, readme = tmp_path / "built", tmp_path / "docs/benchmarks", tmp_path / "README.md"
-    pages.mkdir(parents=True)
-    (tmp_path / "docs/assets").mkdir()
-    for name in ("results.md", "scaling.md"):
-        (pages / name).write_text(BEGIN + END)
+    built, readme = tmp_path / "built", tmp_path / "README.md"
+    _copy_pages(tmp_path)
     readme.write_text("no markers")
     for results, reason in (
         (None, "there is no report"),
@@ -142,25 +150,27 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
             write(results, built)
         with pytest.raises(NothingToPublish, match=reason):
             publish(built, tmp_path)
-    assert (pages / "results.md").read_text() == BEGIN + END
+    assert (tmp_path / RESULTS).read_bytes() == (ROOT / RESULTS).read_bytes()
     readme.write_text(f"above{BEGIN}stale{END}below")
     files = {path.name: path.read_text(encoding="utf-8") for path in publish(built, tmp_path)}
-    assert "](../assets/bench.svg)" in files["results.md"]
-    assert "| 20,000/s | † | 3, 1 |" in files["results.md"]
+    assert "](../assets/bench.svg)" in files["benchmarks.md"]
+    assert headline.figures(_results()) in files["benchmarks.md"]
+    assert "| 20,000/s | † | 3, 1 |" in files["benchmark-results.md"]
     assert "**missed**" in (built / "goals.md").read_text(encoding="utf-8")
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
     assert headline.summary(_results()) in files["README.md"]
-    assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["results.md"]
+    assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["benchmark-results.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
 
 def _published(root: Path) -> tuple[Path, Path]:
     """The page and the README after a full run of an older version."""
-    page, readme = root / "docs/benchmarks/results.md", root / "README.md"
-    page.parent.mkdir(parents=True)
+    page, readme = root / RESULTS, root / "README.md"
+    _copy_pages(root)
     old = replace(_with_relay(), machine=_results().machine | {"seapost": "0.1"})
     page.write_text(BEGIN + report.page(old) + END, encoding="utf-8")
+    (root / MANUAL).write_text(BEGIN + headline.figures(old) + report.overview(old) + END, encoding="utf-8")
     readme.write_text(BEGIN + headline.summary(old) + END, encoding="utf-8")
     return page, readme
 
@@ -193,7 +203,7 @@ def test_tasks_are_divided_by_the_fastest_queue_on_redis(tmp_path):
 
 
 def test_tasks_are_published_alone(tmp_path):
-    """Both sections and the README name their own version. The rest stays, and publishing twice adds nothing."""
+    """Both sections and the headline name their own version. The rest stays, and publishing twice adds nothing."""
     page, readme = _published(tmp_path)
     before = page.read_text(encoding="utf-8")
     write(_with_tasks(), tmp_path / "built")
@@ -206,6 +216,8 @@ def test_tasks_are_published_alone(tmp_path):
     assert before[len(BEGIN) : before.index("## Tasks")] in text
     assert before[before.index("## Celery") : -len(END)] in text
     assert re.findall(r"Seapost 0\.\d", readme.read_text(encoding="utf-8")) == ["Seapost 0.2"]
+    manual = (tmp_path / MANUAL).read_text(encoding="utf-8")
+    assert re.findall(r"Seapost 0\.\d|## Storage", manual) == ["Seapost 0.2", "Seapost 0.1", "## Storage"]
 
 
 def test_a_short_incomplete_or_failed_part_is_not_published(tmp_path):
