@@ -1,4 +1,4 @@
-"""Today's references keep what those of the last release promise, or the changelog has an upgrade note."""
+"""Today's references keep what those of the last release promise, or the upgrade page has a step."""
 
 import pytest
 
@@ -70,15 +70,16 @@ def test_each_kind_of_loss_is_found(page, text, old, new, expected):
 @pytest.mark.parametrize(
     ("section", "is_announced"),
     [
-        ("## Unreleased\n### Upgrade notes\n| call `seapost run --to X` | stop |", True),
-        ("## 9.0.0 (2030-01-01)\n### Upgrade notes\n- `seapost run` has lost\n  `--to`.", True),
-        ("## Unreleased\n### Upgrade notes\n| `seapost run` | a |\n| `--to` | b |", False),
-        ("## Unreleased\n### Upgrade notes\n`seapost run --to-dsn`", False),
-        ("## Unreleased\n### Upgrade notes\nseapost run --to", False),
-        ("## Unreleased\n### Upgrade notes\nNone.\n### Seapost\n- `seapost run --to`", False),
+        ("## To 9.0.0\n| call `seapost run --to X` | stop |", True),
+        ("## To 9.0.0\n### Commands\n- `seapost run` has lost\n  `--to`.", True),
+        ("## To 9.0.0\n| `seapost run` | a |\n| `--to` | b |", False),
+        ("## To 9.0.0\n`seapost run --to-dsn`", False),
+        ("## To 9.0.0\nseapost run --to", False),
+        ("## Undo an upgrade\n- `seapost run --to`\n## To 9.0.0\nNone.", False),
+        ("`seapost run --to`", False),
     ],
 )
 def test_only_a_new_upgrade_note_with_every_name_announces_a_loss(section, is_announced):
-    """The notes of the last release do not count."""
-    changelog = f"# Changelog\n{section}\n## {LAST} (2027-01-05)\n### Upgrade notes\n`seapost run --to`\n"
-    assert (unannounced(["`seapost run` `--to` is gone"], changelog) == []) == is_announced
+    """Neither the steps of the last release count, nor the text above the releases."""
+    page = f"# Upgrading\n{section}\n## To {LAST}\n`seapost run --to`\n"
+    assert (unannounced(["`seapost run` `--to` is gone"], page) == []) == is_announced

@@ -19,7 +19,7 @@ from oceanway.installation.settings import Settings as OceanwaySettings
 from orbit.cli.main import app as orbit
 from seapost.cli.main import program
 from seapost.runtime.settings import known_fields
-from tests.compat.releases import LAST
+from tests.compat.upgrade_notes import present_text
 from tests.kit.tree import PROJECTS, ROOT, project_table, relative, source_files
 
 # The specifications also describe commands that are not built.
@@ -113,10 +113,7 @@ def _fault(line, *, complete):
 @each_page
 def test_commands_match_the_cli(page):
     """Every documented command line has a real command, real options and its required arguments."""
-    text = page.read_text(encoding="utf-8")
-    if page.name == "CHANGELOG.md":  # it also names removed commands, so only the new notes' "What to do" counts
-        text = "\n".join(re.findall(r"([^|\n]*)\|$", text.partition(f"\n## {LAST} ")[0], re.MULTILINE))
-    assert list(command_faults(text)) == []
+    assert list(command_faults(present_text(page))) == []
 
 
 @pytest.mark.parametrize(

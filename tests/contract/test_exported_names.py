@@ -4,6 +4,7 @@ import ast
 import re
 
 from seapost import internal
+from tests.compat.upgrade_notes import present_text
 from tests.kit.tree import ROOT, source_files
 
 
@@ -13,7 +14,7 @@ def _declared(stub):
 
 
 def _text(*patterns):
-    return "\n".join(path.read_text(encoding="utf-8") for pattern in patterns for path in ROOT.glob(pattern))
+    return "\n".join(present_text(path) for pattern in patterns for path in ROOT.glob(pattern))
 
 
 def test_the_manual_shows_every_public_name():

@@ -1,7 +1,6 @@
 """Every relative link of every page leads to a file, and to a heading there if it names one."""
 
 import re
-import runpy
 from collections import Counter
 from functools import cache
 
@@ -32,6 +31,11 @@ def _broken_links(page):
             yield f"{path}#{anchor}".rstrip("#")
 
 
+def _links_off_the_site(page, site):
+    targets = [path for path, _ in LINK.findall(_prose(page))]
+    return [path for path in targets if not (page.parent / path).resolve().is_relative_to(site)]
+
+
 def test_no_link_is_broken():
     """MkDocs checks only the links within `docs/`, and not those from, to or within `design/`."""
     pages = [path for path in tracked_files() if path.suffix == ".md"]
@@ -55,8 +59,17 @@ def test_the_index_of_the_design_lists_every_page():
         assert {page.name for page in folder.glob("*.md")} - linked == {"README.md"}
 
 
-def test_the_site_names_a_page_of_the_design_by_its_path():
-    """Links within the manual stay links."""
-    convert = runpy.run_path(str(ROOT / "docs/.hooks/design_links.py"))["on_page_markdown"]
-    page = "[Keys](ordering.md) have [long\nruns](../../design/delivery.md#runs)."
-    assert convert(page) == "[Keys](ordering.md) have long\nruns <small>(`design/delivery.md#runs`)</small>."
+def test_the_manual_links_to_no_file_outside_it():
+    """The site has only `docs/`, so such a link would be dead there. State the rule on the page instead."""
+    site = ROOT / "docs"
+    pages = list(site.rglob("*.md"))
+    assert site / "reference/settings.md" in pages, "generated pages count too"
+    assert [f"{relative(page)}: {link}" for page in pages for link in _links_off_the_site(page, site)] == []
+
+
+def test_a_link_off_the_site_is_found(tmp_path):
+    """Links to the page itself, to another folder of the site and to the web pass."""
+    page = tmp_path / "docs/tasks/page.md"
+    page.parent.mkdir(parents=True)
+    page.write_text("[a](#top) [b](../index.md) [c](https://example.com) [d](../../design/delivery.md#runs)")
+    assert _links_off_the_site(page, tmp_path / "docs") == ["../../design/delivery.md"]

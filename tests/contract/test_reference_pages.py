@@ -15,6 +15,7 @@ from seapost.runtime.settings import known_fields, load_settings
 from seapost.runtime.settings.layers import MANY
 from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
+from tests.compat.upgrade_notes import present_text
 from tests.kit.tree import ROOT, relative, sql_objects
 
 PAGES = (
@@ -72,7 +73,7 @@ def test_the_pages_name_everything(reference: ModuleType) -> None:
 
 def test_a_sql_function_that_the_manual_names_is_described(reference):
     """Add it to `described` in descriptions.toml. The other functions are internal."""
-    written = [page.read_text(encoding="utf-8") for page in ROOT.glob("docs/**/*.md")]
+    written = [present_text(page) for page in ROOT.glob("docs/**/*.md")]
     named = set(re.findall(r"\w+_v\d+\b", " ".join(text for text in written if not text.startswith(reference.NOTICE))))
     functions = {one.expected_name.removeprefix("seapost.") for one in sql_objects("function")}
     described = set(re.findall(r"^## (\w+_v\d+)$", reference.pages()["sql-functions.md"], re.MULTILINE))

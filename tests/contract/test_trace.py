@@ -88,9 +88,9 @@ def test_totals_count_against_the_whole_specification(tmp_path):
 
 
 def test_the_manual_reports_the_current_scope():
-    """The coverage figures in the manual are those of scope.toml, and every review is on its page."""
+    """The coverage figures on the page about verification are those of scope.toml, and every review is on its page."""
     scope, specification = load_scope(), load_specification()
-    text = " ".join((ROOT / "docs" / "verification" / "testing.md").read_text(encoding="utf-8").split())
+    text = " ".join((ROOT / "design" / "verification.md").read_text(encoding="utf-8").split())
     assert f"Of {len(specification):,} requirements, {len(scope.claimed):,} are tested, {len(scope.review)} are" in text
     assert f"and {len(scope.later) or 'none'} are left to build" in text
     assert [one for one in problems(specification, scope, Evidence({})) if "is reviewed in" in one] == []

@@ -21,9 +21,9 @@ from tests.kit.transitions import (
 )
 from tests.kit.tree import ROOT
 
-PAGE = ROOT / "docs" / "concepts" / "lifecycle.md"
-PICTURE = ROOT / "docs" / "assets" / "delivery-states.svg"
-ATTEMPTS = ROOT / "docs" / "assets" / "attempt-states.svg"
+PAGE = ROOT / "design" / "lifecycle.md"
+PICTURE = ROOT / "design" / "assets" / "delivery-states.svg"
+ATTEMPTS = ROOT / "design" / "assets" / "attempt-states.svg"
 
 SAID = {
     f"{Guard.HELD}; {Guard.PROVEN}": {Guard.HELD, Guard.PROVEN},

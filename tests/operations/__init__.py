@@ -1,4 +1,4 @@
-"""A stateful model test of operator actions in combination; see docs/verification/testing.md.
+"""A stateful model test of operator actions in combination; see design/verification.md.
 
 `site` runs the product, `oracle` says what must be true, and `model` connects them. The actions are in `deliveries`,
 `routes`, `restores`, `retention`, `streams` and `projections`, whose oracle is `fold`. To add a feature, write a method

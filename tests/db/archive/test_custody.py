@@ -44,7 +44,7 @@ def run(database, folder, *arguments):
 
 def follow_runbook(number, database, folder, **variables):
     """Run one block of the runbook, in which every command must succeed."""
-    section = (ROOT / "docs/operations/retention.md").read_text().partition("## A moved or lost archive")[2]
+    section = (ROOT / "docs/operations/archives.md").read_text().partition("## A moved or lost archive")[2]
     for line in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[number].splitlines():
         done = run(database, folder, *shlex.split(Template(line).substitute(variables))[1:])
         assert done.code == ExitCode.DONE, done

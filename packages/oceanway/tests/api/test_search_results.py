@@ -111,8 +111,8 @@ def test_the_upgrade_notes_refund_search_results(api, client, monkeypatch, tmp_p
 
     lines = [json.dumps({"id": run.id, "usage": one}) for run, one in zip(runs, logged, strict=True)]
     (tmp_path / "searches.jsonl").write_text("\n".join(lines))
-    notes = (Path(__file__).parents[4] / "CHANGELOG.md").read_text()
-    program = notes.split("#### Refund Gemini's search results")[1].split("```python\n")[1].split("```")[0]
+    notes = (Path(__file__).parents[4] / "docs/operations/upgrading.md").read_text()
+    program = notes.split("### Refund Gemini's search results")[1].split("```python\n")[1].split("```")[0]
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("oceanway.client.Client", lambda: client)
     for _ in range(2):
