@@ -45,7 +45,7 @@ RULES = {
     "tests/mutants": "contract/test_mutants.py contract/test_tidy.py",
     "tests/suites.toml": "unit/test_suites.py",
     "benchmarks": f"db/test_handler_benchmark.py {ORBIT}/db {ORBIT}/unit unit/benchmarks",
-    "design": f"{DOCUMENTS} model/test_model.py {ORBIT}/contract",
+    "design": f"{DOCUMENTS} model/test_model.py model/test_transition_table.py {ORBIT}/contract",
     "examples": f"{DOCUMENTS} db/examples e2e {ORBIT}/e2e unit/examples",
     **dict.fromkeys(["docs", "mkdocs.yml", *(path.name for path in ROOT.glob("*.md"))], DOCUMENTS),
 }
