@@ -1,5 +1,5 @@
 site_name: Seapost
-site_description: Transactional outbox and inbox for PostgreSQL.
+site_description: Background tasks and events on PostgreSQL, for Python.
 site_dir: build/site
 docs_dir: docs
 
@@ -9,7 +9,7 @@ theme:
   font: false
   features:
     - content.code.copy
-    - navigation.indexes
+    - content.tabs.link
     - navigation.sections
     - navigation.tabs
     - navigation.footer
@@ -31,7 +31,6 @@ theme:
 
 hooks:
   - docs/.hooks/reference.py
-  - docs/.hooks/design_links.py
 
 extra_css:
   - assets/site.css
@@ -72,65 +71,61 @@ validation:
 nav:
   - Start:
       - index.md
-      - Basics:
-          - basics/define.md
-          - basics/append.md
-          - basics/handle.md
-          - basics/retry.md
-          - basics/test.md
-          - basics/deploy.md
-      - Your project:
-          - guides/django.md
-          - guides/celery.md
-          - guides/fastapi.md
-          - guides/flask.md
-          - guides/from-a-job-queue.md
-      - Tutorials:
-          - tutorials/first-delivery.md
-          - tutorials/two-services.md
-          - tutorials/first-projection.md
-          - tutorials/bill-llm-usage.md
-  - Guides:
-      - Background jobs:
-          - guides/slow-work.md
-          - guides/stop-a-job.md
-          - guides/scheduling.md
-          - guides/groups.md
-          - guides/limits.md
-          - guides/tenants.md
-          - guides/ordering.md
-      - In your application:
-          - guides/append.md
-          - guides/consumers.md
-          - guides/testing.md
-          - guides/sqlalchemy.md
-          - guides/routing.md
-      - Between services:
-          - guides/webhooks.md
-          - guides/streams.md
-          - guides/nats.md
-      - Advanced:
-          - guides/projections.md
-          - guides/migrate-an-outbox.md
-          - guides/extending.md
+      - start/first-task.md
+      - start/django.md
+      - start/fastapi.md
+      - start/flask.md
+      - start/celery.md
+      - start/other-queues.md
+  - Tasks:
+      - tasks/define.md
+      - tasks/retries.md
+      - tasks/results.md
+      - tasks/unique.md
+      - tasks/scheduling.md
+      - tasks/atomic.md
+      - tasks/long-tasks.md
+      - tasks/timeouts.md
+      - tasks/limits.md
+      - tasks/groups.md
+      - tasks/testing.md
+      - tasks/deploying.md
+  - Events:
+      - events/first-event.md
+      - events/append.md
+      - events/handle.md
+      - events/routes.md
+      - events/ordering.md
+      - events/scheduling.md
+      - events/testing.md
+      - events/two-services.md
+      - events/webhooks.md
+  - Advanced:
+      - advanced/projections.md
+      - advanced/brokers.md
+      - advanced/migrate-an-outbox.md
+      - advanced/extending.md
   - Operations:
       - operations/production.md
-      - operations/postgresql.md
-      - operations/console.md
-      - operations/diagnosis.md
+      - operations/connections.md
+      - operations/failed-work.md
       - operations/monitoring.md
-      - operations/redelivery.md
-      - operations/upgrades.md
+      - operations/deleting.md
+      - operations/archives.md
       - operations/backup.md
-      - operations/retention.md
+      - operations/upgrading.md
   - Reference:
-      - Python API: reference/python.md
       - reference/tasks.md
-      - reference/events.md
       - Django: reference/django.md
       - Celery: reference/celery.md
+      - reference/events.md
+      - reference/routes.md
+      - reference/brokers.md
       - reference/runtime.md
-      - Projections: reference/projections.md
+      - reference/operations.md
+      - reference/console.md
+      - reference/redelivery.md
+      - Python API: reference/python.md
       - CLI: reference/cli.md
       - Settings: reference/settings.md
       - SQL: reference/sql-functions.md
@@ -139,31 +134,30 @@ nav:
       - Metrics and logs: reference/metrics.md
       - reference/glossary.md
   - Background:
-      - Concepts:
-          - concepts/lifecycle.md
-          - concepts/guarantees.md
-          - concepts/security.md
-      - Evidence:
-          - benchmarks/results.md
-          - benchmarks/scaling.md
-          - benchmarks/method.md
-          - Verification: verification/testing.md
+      - background/guarantees.md
+      - background/security.md
+      - background/benchmarks.md
   - Orbit:
-      - Overview and tutorial: orbit/overview.md
-      - orbit/sdk.md
+      - orbit/tutorial.md
+      - orbit/workers.md
+      - orbit/consumers.md
+      - orbit/customers.md
       - orbit/operations.md
       - orbit/api.md
       - HTTP endpoints: orbit/endpoints.md
       - WebSocket protocol: orbit/websocket.md
       - CLI: orbit/cli.md
   - OceanWay:
-      - oceanway/overview.md
-      - oceanway/api.md
-      - oceanway/gateway.md
+      - oceanway/tutorial.md
+      - oceanway/metering.md
+      - oceanway/agents.md
       - oceanway/prices.md
       - oceanway/accounts.md
-      - oceanway/payments.md
-      - oceanway/import.md
-      - oceanway/billing.md
+      - oceanway/stripe.md
+      - oceanway/imports.md
+      - oceanway/proxy.md
+      - oceanway/review.md
       - oceanway/operations.md
+      - oceanway/usage-formats.md
+      - oceanway/reference.md
       - CLI: reference/oceanway-cli.md
