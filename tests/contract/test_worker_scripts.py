@@ -35,7 +35,7 @@ def test_every_script_has_a_main_guard():
         blocks = FENCE.findall(page.read_text(encoding="utf-8"))
         scripts += [(page, textwrap.dedent(text)) for language, text in blocks if language == "python"]
     workers = [(relative(path), text) for path, text in scripts if RUNNERS.search(text) and ".run" in text]
-    assert "docs/basics/deploy.md" in dict(workers)
+    assert "docs/tasks/deploying.md" in dict(workers)
     assert [name for name, text in workers if runs_on_import(ast.parse(text))] == []
 
 

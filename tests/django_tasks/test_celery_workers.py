@@ -70,7 +70,7 @@ main()
 """
 WITH_ADMIN = test_admin_pages.SETTINGS + "INSTALLED_APPS = INSTALLED_APPS[1:-1]\ndel ROOT_URLCONF\n"
 """A project before it follows the page."""
-PAGES = "".join((ROOT / "docs" / part / "celery.md").read_text() for part in ("guides", "reference"))
+PAGES = "".join((ROOT / "docs" / part / "celery.md").read_text() for part in ("start", "reference"))
 PAGE = dict(re.findall(r"(?s)<!-- file: (\w+).py -->\n```python\n(.*?)```", PAGES))
 """The files that the guide and the reference show, by name."""
 

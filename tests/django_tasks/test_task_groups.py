@@ -3,7 +3,6 @@
 import pytest
 
 from tests.django_tasks.test_task_results import SETTINGS
-from tests.kit.documents import ROOT, blocks_of
 
 pytestmark = pytest.mark.req("TSK-34", "TSK-35", "TSK-36", "TSK-37")
 
@@ -18,7 +17,6 @@ from django.utils import timezone
 from seapost.django.tasks import *
 from seapost.django.testing import run_until_idle
 from seapost.errors import InvalidSetting
-from jobs import documents
 
 @options(max_attempts=1)
 @task
@@ -39,11 +37,6 @@ def stored():
         return cursor.fetchone()
 
 class Groups(TestCase):
-    def test_the_manual(self):
-        group_id = documents.convert(7, 3)
-        run_until_idle()
-        self.assertEqual(documents.merge.get_result(group_id).status, "SUCCESSFUL")
-
     def test_a_follow_up_in_another_queue_reads_its_members(self):
         heard = []
         def hear(task_result, **_):
@@ -90,7 +83,6 @@ class Transactions(TransactionTestCase):
 
 
 def test_groups_in_a_project_s_own_tests(site):
-    """With the example of the manual."""
-    [example] = [one.text for one in blocks_of(ROOT / "docs/guides/groups.md") if one.section == "In Django"]
-    site.write(SETTINGS, documents=example, tests=TESTS)
-    assert "Ran 6 tests" in site.manage("test", "jobs")
+    """In both kinds of test case."""
+    site.write(SETTINGS, tests=TESTS)
+    assert "Ran 5 tests" in site.manage("test", "jobs")

@@ -8,6 +8,7 @@ import shlex
 import signal
 import socketserver
 import sys
+import textwrap
 import threading
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,15 +18,17 @@ import httpx
 import pytest
 
 from tests.kit.commands import Running, finished
-from tests.kit.documents import ROOT
+from tests.kit.documents import ROOT, blocks_of
 from tests.kit.eventually import eventually
 from tests.kit.serving import free_port
 
 pytestmark = pytest.mark.timeout(300)
 
 PYTHON = Path(sys.executable)
-FILE = re.compile(r"^```python\n# ([\w/]+\.py)(?:, ([^\n]+))?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-ASYNC = "with an AsyncSession"
+FILE = re.compile(r"^ *```python\n *# ([\w/]+\.py)(?:, ([^\n]+))?\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+ASYNC, SCHEDULE = "with an AsyncSession", "with a schedule"
+TASKS = ("tasks/retries", "tasks/testing", "tasks/deploying")
+"""The pages that continue a framework's project."""
 
 DJANGO_PROJECT = {
     "manage.py": "from django.core.management import execute_from_command_line\nexecute_from_command_line()\n",
@@ -41,8 +44,9 @@ EMAIL_HOST, EMAIL_PORT = os.environ["SMTP_HOST"].split(":")
 """,
     "urls.py": """
 from django.urls import path
+from accounts.health import worker_health
 from accounts.views import sign_up
-urlpatterns = [path("sign-up", sign_up)]
+urlpatterns = [path("sign-up", sign_up), path("health", worker_health)]
 """,
     "sign_up.py": """
 import django
@@ -51,50 +55,13 @@ from django.test import Client
 for name in ("ada", "unknown"):
     assert Client().post("/sign-up", {"username": name, "email": f"{name}@example.com"}).status_code == 201
 """,
+    "health.py": """
+import django
+django.setup()
+from django.test import Client
+print("health:", Client().get("/health").status_code)
+""",
     "accounts/__init__.py": "",
-    "accounts/models.py": """
-from django.db import models
-class Account(models.Model):
-    user_id, cents = models.IntegerField(primary_key=True), models.IntegerField()
-""",
-    "accounts/views.py": """
-from django.contrib.auth.models import User
-from django.db.transaction import atomic
-from django.http import HttpResponse
-@atomic
-def sign_up(request):
-    start(User.objects.create(**request.POST.dict()))
-    return HttpResponse(status=201)
-""",
-}
-DJANGO_WORK = {
-    "events": """
-from accounts.inbox import SignedUp, append
-def start(user):
-    append(SignedUp(user_id=user.pk))
-""",
-    "tasks": """
-from accounts.tasks import Account, add_credit, send_welcome
-def start(user):
-    Account.objects.create(user_id=user.pk, cents=0)
-    add_credit.enqueue(user.pk, 500)
-    send_welcome.enqueue(user.pk)
-""",
-}
-FASTAPI_PROJECT = {
-    "app/__init__.py": "",
-    "app/models.py": """
-from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
-class Base(DeclarativeBase): ...
-class User(Base):
-    __tablename__ = "users"
-    id: Mapped[int] = mapped_column(primary_key=True)
-    email: Mapped[str]
-class Credit(Base):
-    __tablename__ = "credits"
-    user_id: Mapped[int] = mapped_column(primary_key=True)
-    cents: Mapped[int]
-""",
 }
 FLASK_MODELS = """
 from flask_sqlalchemy import SQLAlchemy
@@ -133,20 +100,7 @@ with engine.connect() as connection:
     context.configure(connection=connection)
 """
 MORE_TESTS = """
-from seapost.adapters.sqlalchemy import append
-from seapost.runtime import migrate
-from app import db, receiving
-from app.events import SignedUp, application
-from app.inbox import credits
-from app.models import Credit
-
-
-def test_the_handler(engine, session):
-    migrate(engine.url, applications=[application])
-    append(session, SignedUp(user_id=17), key=17, revision="next")
-    session.commit()
-    run_until_idle(session, credits)
-    assert session.query(Credit).one().cents == 500
+from app import db
 
 
 def test_that_commits(engine):
@@ -208,7 +162,7 @@ class Project:
 
     def blocks(self, note=""):
         """The page's files with this note."""
-        return {name: text for name, found, text in FILE.findall(self.page) if found == note}
+        return {name: textwrap.dedent(text) for name, found, text in FILE.findall(self.page) if found == note}
 
     def python(self, *arguments):
         """The output of a Python program that must succeed."""
@@ -219,7 +173,7 @@ class Project:
     def run(self, line, *more, event_id=""):
         """The output of a command line that the page prints."""
         assert line in self.page
-        program, *arguments = shlex.split(line.replace("EVENT_ID", event_id))
+        program, *arguments = shlex.split(line.replace("JOB_ID", event_id))
         done = finished(PYTHON.with_name(program), [*arguments, *more], folder=self.folder, env=self.env)
         assert done.code == 0, done.stdout + done.stderr
         return done.stdout + done.stderr
@@ -229,9 +183,15 @@ class Project:
         return Running(*arguments, folder=self.folder, env=self.env, program=PYTHON)
 
 
-def _project(name, folder, smtp, **env):
-    page = (ROOT / "docs" / "guides" / f"{name}.md").read_text(encoding="utf-8")
-    return Project(page, folder, {"SMTP_HOST": f"127.0.0.1:{smtp.server_address[1]}", **env})
+def _project(pages, folder, smtp, **env):
+    text = "".join((ROOT / "docs" / f"{page}.md").read_text(encoding="utf-8") for page in pages)
+    return Project(text, folder, {"SMTP_HOST": f"127.0.0.1:{smtp.server_address[1]}", **env})
+
+
+def _schedule(tab):
+    """The blocks with which the page on schedules begins, after a stand-in for the function that its task calls."""
+    blocks = [one.text for one in blocks_of(ROOT / "docs/tasks/scheduling.md", tab=tab) if not one.section]
+    return ["def delete_old_exports(): ...\n" + blocks[0], *blocks[1:]]
 
 
 def _repair(project, seapost, smtp, database):
@@ -243,33 +203,34 @@ def _repair(project, seapost, smtp, database):
         what="the quarantine",
     )
     assert event_id in project.run(f"{seapost} delivery list")
-    assert "refused the address" in project.run(f"{seapost} delivery show EVENT_ID queue-default", event_id=event_id)
+    assert "refused the address" in project.run(f"{seapost} delivery show JOB_ID queue-default", event_id=event_id)
     project.run(f"{seapost} destination retry-now queue-default")
-    retire = f"{seapost} destination retire queue-default --event EVENT_ID --case no-such-address"
+    retire = f"{seapost} destination retire queue-default --event JOB_ID --case no-such-address"
     project.run(retire, "--dry-run", event_id=event_id)
-    project.run(f"{seapost} quarantine redeliver --event EVENT_ID --case address-corrected", "--yes", event_id=event_id)
+    project.run(f"{seapost} quarantine redeliver --event JOB_ID --case address-corrected", "--yes", event_id=event_id)
     eventually(lambda: smtp.accepted == ["ada", "unknown"], what="the redelivered mail")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way", ["events", "tasks"])
-def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp, way):
-    """Its test passes, and its worker retries refused mails and gives each user one credit."""
-    project = _project("django", tmp_path, smtp, DSN=empty_database.dsn, DJANGO_SETTINGS_MODULE="settings")
+def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp):
+    """Its tests pass, its worker retries refused mails, and its view tells whether that worker is alive."""
+    env = {"DSN": empty_database.dsn, "DJANGO_SETTINGS_MODULE": "settings"}
+    project = _project(["start/django", *TASKS], tmp_path, smtp, **env)
+    task, settings = _schedule("Django")
     if django.VERSION < (6, 0):
-        project.page = project.page.replace("from django.tasks", "from django_tasks")
-    for files in (DJANGO_PROJECT, project.blocks(), project.blocks("continued")):
-        project.add(files)
-    project.add({"accounts/views.py": DJANGO_WORK[way], "settings.py": "del TASKS\n" if way == "events" else ""})
-    assert "Ran 1 test" in project.python("manage.py", "test", "accounts")
+        project.page, task = (text.replace("from django.tasks", "from django_tasks") for text in (project.page, task))
+    for files in (DJANGO_PROJECT, project.blocks(), project.blocks(SCHEDULE)):
+        project.add({name: text for name, text in files.items() if not name.startswith(("app/", "test_", "conftest"))})
+    project.add({"accounts/tasks.py": task, "settings.py": settings})
+    assert "Ran 3 tests" in project.run("python manage.py test")
 
-    project.run("python manage.py migrate", "--run-syncdb")
+    project.run("python manage.py migrate")
     project.python("sign_up.py")
-    assert "No dispatcher is running" in project.python("manage.py", "seapost", "status")
-    connection, cents = empty_database.connect(autocommit=True), "select cents from accounts_account"
+    assert "No dispatcher is running" in project.run("python manage.py seapost status")
+    assert "health: 503" in project.python("health.py")
     with project.start("manage.py", "seapost_worker") as worker:
         eventually(lambda: sorted(smtp.accepted) == ["ada", "unknown"], what="both mails")
-        eventually(lambda: connection.execute(cents).fetchall() == [(500,), (500,)], what="both credits")
+        assert "health: 200" in project.python("health.py")
         worker.signal(signal.SIGTERM)
         assert worker.finish().code == 0
 
@@ -278,10 +239,9 @@ def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp, 
 def fastapi(tmp_path, empty_database, database_server, smtp):
     """Give a project with the files of the page's main path. Its own tests use this test's server."""
     env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
-    project = _project("fastapi", tmp_path, smtp, **env)
-    for name in ("sqlalchemy", "../reference/runtime"):  # these continue its project
-        project.page += _project(name, tmp_path, smtp).page
-    project.add(FASTAPI_PROJECT | project.blocks())
+    project = _project(["start/fastapi", *TASKS, "reference/tasks", "reference/runtime"], tmp_path, smtp, **env)
+    files = {name: text for name, text in project.blocks().items() if not name.startswith("accounts/")}
+    project.add({"app/__init__.py": ""} | files)
     empty_database.connect(autocommit=True).execute("create table users (id serial primary key, email text)")
     return project
 
@@ -300,7 +260,8 @@ def _serve(project, smtp, database):
 @pytest.mark.slow
 def test_the_fastapi_page_sends_and_tests_a_mail(fastapi, empty_database, smtp):
     """Its tests pass, its worker retries a deferred mail, and its commands redeliver a refused one."""
-    assert "2 passed" in fastapi.run("python -m pytest")
+    fastapi.add({"app/jobs.py": _schedule("Queue")[0], "test_sign_up.py": fastapi.blocks(SCHEDULE)["test_sign_up.py"]})
+    assert "3 passed" in fastapi.run("python -m pytest")
     _serve(fastapi, smtp, empty_database)
 
 
@@ -317,7 +278,7 @@ def test_the_fastapi_page_works_with_an_async_session(fastapi, empty_database, s
 
 
 def test_the_rest_of_the_fastapi_page_runs(fastapi, smtp):
-    """Alembic, the separate worker, the handler, the receiver and a test that commits work as printed."""
+    """Alembic, the separate worker and a test that commits work as printed."""
     upgrade = "".join(f"    {line}\n" for line in fastapi.blocks()["env.py"].splitlines())
     fastapi.add(
         {"migrations/env.py": ALEMBIC_ENV + upgrade, "alembic.ini": "[alembic]\nscript_location = migrations\n"}
@@ -327,7 +288,7 @@ def test_the_rest_of_the_fastapi_page_runs(fastapi, smtp):
     with fastapi.start("-m", "app.worker"):
         eventually(lambda: smtp.accepted == ["ada"], what="the mail")
     fastapi.add({"test_sign_up.py": MORE_TESTS})
-    assert "4 passed" in fastapi.run("python -m pytest")
+    assert "3 passed" in fastapi.run("python -m pytest")
 
 
 @pytest.mark.slow
@@ -335,7 +296,8 @@ def test_the_flask_page_grants_a_credit_and_sends_a_mail(tmp_path, empty_databas
     """Its test passes, and its worker commits the atomic task's write through `db.session`."""
     pytest.importorskip("flask_sqlalchemy")
     env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
-    project, mailer = _project("flask", tmp_path, smtp, **env), _project("fastapi", tmp_path, smtp).blocks()
+    project = _project(["start/flask"], tmp_path, smtp, **env)
+    mailer = _project(["start/fastapi"], tmp_path, smtp).blocks()
     project.add({"app/__init__.py": "", "app/models.py": FLASK_MODELS, "app/mailer.py": mailer["app/mailer.py"]})
     project.add(project.blocks() | {"app/mailer.py": FLASK_LINK})
     assert "1 passed" in project.run("python -m pytest")

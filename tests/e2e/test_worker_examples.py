@@ -6,19 +6,13 @@ import signal
 import pytest
 
 from tests.e2e.test_framework_guides import Project
-from tests.kit.documents import ROOT, blocks_of
+from tests.kit.documents import ROOT
 
-DEPLOY = ROOT / "docs/basics/deploy.md"
+DEPLOY = ROOT / "docs/tasks/deploying.md"
 SHOP = """
 import multiprocessing, os, time
 from concurrent.futures import ProcessPoolExecutor
 import seapost
-
-class Placed(seapost.Event, type="order.placed@1"): ...
-
-application, billing, mail = seapost.Application("shop"), seapost.Inbox("billing"), seapost.Inbox("mail")
-application.route(Placed, billing, mail)
-billing.consumer(Placed)(lambda transaction, event: None)
 
 jobs = seapost.Queue()
 
@@ -29,14 +23,12 @@ def work():
         time.sleep(0.01)
     print("finished")
 
-mail.effect(Placed)(lambda event: work())
 task = jobs.task(work)
 """
 PLACE = """
 import os, seapost, seapost.runtime, shop
-seapost.runtime.migrate(os.environ["DATABASE_URL"], applications=[shop.application, shop.jobs])
+seapost.runtime.migrate(os.environ["DATABASE_URL"], applications=[shop.jobs])
 with seapost.runtime.connect() as connection:
-    seapost.append(connection, shop.Placed())
     shop.task.enqueue(connection)
 """
 WATCHED = """
@@ -48,17 +40,17 @@ event.listen(engine, "engine_disposed", lambda *_: print("closed"))
 
 @pytest.fixture
 def project(tmp_path, database):
-    """Give a project with a waiting event and task. Each starts a child process, and waits for the file `finish`."""
+    """Give a project with a waiting job, which starts a child process, and waits for the file `finish`."""
     found = Project("", tmp_path, {"DATABASE_URL": database.url()})
     found.add({"shop.py": SHOP, "app/__init__.py": ""})
-    found.add(dict.fromkeys(["handlers.py", "app/jobs.py"], "from shop import *"))
+    found.add({"app/jobs.py": "from shop import *"})
     found.python("-c", PLACE)
     return found
 
 
-def stopped(project, database, *arguments, finishes, destination="mail"):
+def stopped(project, database, *, finishes):
     """What the worker printed, and the status of the job's delivery."""
-    with project.start(*arguments) as worker:
+    with project.start("-m", "app.worker") as worker:
         worker.printed(lambda line: "working" in line)
         worker.signal(signal.SIGTERM)
         worker.logged("inbox.still_running")
@@ -66,8 +58,7 @@ def stopped(project, database, *arguments, finishes, destination="mail"):
             (project.folder / "finish").touch()
         done = worker.finish()
     assert done.code == 0, done.stderr
-    query = "select status from seapost.outbox_deliveries where destination = %s"
-    [(status,)] = database.connect().execute(query, [destination])
+    [(status,)] = database.connect().execute("select status from seapost.outbox_deliveries")
     return done.stdout.split(), status
 
 
@@ -77,19 +68,29 @@ def stopped(project, database, *arguments, finishes, destination="mail"):
 )
 def test_the_deployment_page_hands_a_job_over_or_finishes_it(project, database, row, expected):
     """With each `drain_seconds` of its table."""
-    name, value = re.findall(r"`(\w+_DRAIN_SECONDS)=(\d+)`", DEPLOY.read_text(encoding="utf-8"))[row]
+    project.page = DEPLOY.read_text(encoding="utf-8")
+    name, value = re.findall(r"`(\w+_DRAIN_SECONDS)=(\d+)`", project.page)[row]
     project.env[name] = value
-    project.add({"worker.py": next(one.text for one in blocks_of(DEPLOY) if one.order == "file: worker.py")})
-    assert stopped(project, database, "worker.py", finishes=bool(row)) == expected
+    project.add(project.blocks())
+    assert stopped(project, database, finishes=bool(row)) == expected
+
+
+@pytest.mark.scenario
+def test_the_worker_with_an_initializer_runs_its_job_in_a_child(project, database):
+    """The child imports the worker's module, and starts no second worker."""
+    project.page = (ROOT / "docs/tasks/timeouts.md").read_text(encoding="utf-8")
+    (project.folder / "shop.py").write_text(SHOP.replace("jobs.task(work)", "jobs.task(process=True)(work)"))
+    project.add(project.blocks("with an initializer"))
+    assert stopped(project, database, finishes=True) == (["working", "finished"], "acknowledged")
 
 
 @pytest.mark.scenario
 def test_the_fastapi_worker_shuts_down_after_its_job(project, database):
     """Its start-up code runs first, and not again in the job's child."""
-    for page in ("guides/fastapi.md", "reference/runtime.md"):
+    for page in ("start/fastapi.md", "reference/runtime.md"):
         project.page += (ROOT / "docs" / page).read_text(encoding="utf-8")
     project.add(
         project.blocks("with start-up and shutdown code") | {"app/db.py": project.blocks()["app/db.py"] + WATCHED}
     )
     expected = ["opened", "working", "finished", "closed"], "acknowledged"
-    assert stopped(project, database, "-m", "app.worker", finishes=True, destination="queue-default") == expected
+    assert stopped(project, database, finishes=True) == expected

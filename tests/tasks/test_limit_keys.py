@@ -43,16 +43,15 @@ BLOCKED = "select count(*) from seapost.delivery_ready where blocked"
 
 
 def test_the_example_of_the_manual_synchronizes_each_account_when_it_is_ready(database, tmp_path):
-    """A snoozing job lets the next of its account start."""
-    ready, imported = {2}, []
-    bank = SimpleNamespace(has_statement=ready.__contains__, import_statement=imported.append)
-    with PageRun(ROOT / "docs" / "guides" / "limits.md", tmp_path, database.dsn, names={"bank": bank}) as page:
+    """Jobs under the limit run one after another, and a snoozing job leaves them alone."""
+    ready, imported, jobs = set(), [], seapost.Queue()
+    names = {"jobs": jobs, "bank": SimpleNamespace(has_statement=ready.__contains__, import_statement=imported.append)}
+    with PageRun(ROOT / "docs/tasks/limits.md", tmp_path, names=names, tab="Queue") as page:
         page.run()
-        jobs, synchronize = page.names["jobs"], page.names["synchronize"]
     database.route(jobs)
     with database.connect() as connection:
-        for account in (1, 1, 2, 2):
-            synchronize.enqueue(connection, account)
+        for task, account in [("fetch_statement", 1), ("synchronize", 2)] * 2:
+            names[task].enqueue(connection, account)
     assert (run_until_idle(database, jobs).waiting, imported) == (2, [2, 2])
     ready.add(1)
     run_until_idle(database, jobs, advance=timedelta(seconds=30))

@@ -16,7 +16,7 @@ from seapost.tasks.queue import parts_of
 from seapost.testing import run_until_idle
 from tests.kit import sentry
 from tests.kit.commands import finished
-from tests.kit.documents import ROOT, PageRun
+from tests.kit.documents import ROOT, blocks_of
 from tests.kit.eventually import eventually
 
 pytestmark = pytest.mark.req("DLV-29", "DLV-31")
@@ -283,13 +283,12 @@ def test_a_modules_open_file_is_flushed_when_the_worker_exits(tmp_path, database
 
 
 @pytest.mark.scenario
-def test_the_guides_job_is_killed_at_its_timeout(fleet, database):
+def test_the_guides_job_is_killed_at_its_timeout(fleet):
     """Its program hangs, and its timeout is shortened."""
-    with PageRun(ROOT / "docs/guides/stop-a-job.md", fleet.folder, database.dsn) as page:
-        page.run()
+    [example] = blocks_of(ROOT / "docs/tasks/timeouts.md", tab="Queue")
     (program := fleet.folder / "ocrmypdf").write_text("#!/bin/sh\nexec sleep 300")
     program.chmod(0o755)
-    fleet.deploy((fleet.folder / "documents.py").read_text().replace("600", "1"), "backoff_max_seconds = 1")
+    fleet.deploy("jobs = seapost.Queue(max_attempts=3)\n" + example.text.replace("600", "1"), "backoff_max_seconds = 1")
     [job] = fleet.enqueue("recognize", 7)
     fleet.worker(PATH=f"{fleet.folder}:/usr/bin:/bin")
     fleet.finish()

@@ -1,4 +1,4 @@
-"""The resumable tasks of "Slow work" give the right result, although the test interrupts them."""
+"""The resumable tasks of the manual give the right result, although the test interrupts them."""
 
 from types import SimpleNamespace
 
@@ -7,6 +7,7 @@ from sqlalchemy import Integer, NullPool, Text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, mapped_column
 
+import seapost
 from seapost.testing import run_until_idle
 from tests.kit.documents import ROOT, PageRun
 
@@ -23,35 +24,51 @@ class User(Base):
     __tablename__ = "users"
     id = mapped_column(Integer, primary_key=True)
     name = mapped_column(Text)
-    slug = mapped_column(Text)
+    email = mapped_column(Text)
 
 
 @pytest.fixture
-def run(database, sessions, tmp_path):
-    """Calls a task of the page, with further names, and returns its result."""
+def names(database, sessions, tmp_path):
+    """What the examples of the reference and of the page define."""
     Base.metadata.create_all(sessions.kw["bind"])
-    with PageRun(ROOT / "docs/guides/slow-work.md", tmp_path, names={"sessions": sessions, "User": User}) as page:
+    found = {"sessions": sessions, "User": User, "seapost": seapost}
+    with PageRun(ROOT / "docs/reference/tasks.md", tmp_path, names=found) as page:
         page.run("Resumable tasks")
-    database.route(page.names["jobs"])
+    with PageRun(ROOT / "docs/tasks/long-tasks.md", tmp_path, names=found, tab="Queue") as page:
+        page.run()
+    database.route(found["jobs"])
+    return found
 
-    def call(task, *arguments, **names):
-        page.names.update(names)
+
+@pytest.fixture
+def run(database, sessions, names):
+    """Runs a job of one of these tasks, with further names, and returns its result."""
+
+    def call(task, *arguments, **more):
+        names.update(more)
         with sessions() as session:
-            event_id = page.names[task].enqueue(session, *arguments)
+            job_id = names[task].enqueue(session, *arguments)
             session.commit()
-            assert run_until_idle(database, page.names["jobs"]).acknowledged == 1
-            return page.names[task].result(session, event_id)
+            assert run_until_idle(database, names["jobs"]).acknowledged == 1
+            return names[task].result(session, job_id)
 
     return call
 
 
-def test_the_backfill_changes_and_counts_each_row_once(run, column):
+def test_the_long_task_changes_each_row_once(database, names, column):
     """In four steps."""
-    column("insert into users select n, 'User ' || n from generate_series(1, 1600) as n returning 1")
-    changed = []
-    found = run("backfill", slugify=lambda name: changed.append(name) or name.lower())
-    assert (found.value, found.progress, len(changed)) == (1600, [1600, 1600], 1600)
-    assert column("select count(*) from users where slug = lower(name)") == [1600]
+    column("insert into users (id, email) select n, 'ADA@example.com' from generate_series(1, 1600) as n returning 1")
+    with database.connect() as connection:
+        job_id = names["lower_emails"].enqueue(connection)
+        assert names["last_id_done"](connection, job_id) is None
+    assert run_until_idle(database, names["jobs"]).acknowledged == 1
+    assert names["last_id_done"](database.connect(), job_id) == 1600
+    assert column("select count(*) from users where email = 'ada@example.com' group by xmin::text order by 1") == [
+        100,
+        500,
+        500,
+        500,
+    ]
 
 
 def test_the_synchronization_does_not_start_again_after_its_last_page(database, run, column):
