@@ -30,7 +30,7 @@ TESTS = """
 import json
 from datetime import timedelta
 from types import SimpleNamespace
-from unittest.mock import call, patch
+from unittest.mock import DEFAULT, call, patch
 from django.contrib.auth.models import User
 from django.core import mail
 from django.http import Http404
@@ -98,9 +98,9 @@ class Pages(TestCase):
     def test_a_failed_atomic_attempt_leaves_no_credit(self):
         Account.objects.create(user_id=1, cents=0)
         atomic.add_credit.enqueue(1, 500)
-        with patch.object(atomic, "announce_credit", **{"enqueue.side_effect": OSError}):
-            self.assertEqual(run_until_idle(attempts_max=1).retried, 1)
-        run_until_idle(advance=timedelta(minutes=1))
+        announce = atomic.announce_credit
+        with patch.object(atomic, "announce_credit", wraps=announce, **{"enqueue.side_effect": [OSError, DEFAULT]}):
+            self.assertEqual(run_until_idle().retried, 1)
         self.assertEqual((Account.objects.get().cents, notify.call_count), (500, 1))
 
     def test_the_long_task_reaches_every_row(self):
