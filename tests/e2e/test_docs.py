@@ -19,9 +19,10 @@ from tests.kit.kernel import Kernel
 
 ORDERS: Final = "create table public.orders (id text primary key, total numeric not null)"
 
-# test_event_pages.py, test_two_services.py and test_readme.py run these.
+# test_event_pages.py, test_two_services.py, test_readme.py and test_task_pages.py run these.
 ELSEWHERE: Final = {
     *SHOP,
+    *DOCS.glob("tasks/*.md"),
     *(DOCS / f"{name}.md" for name in ("advanced/projections", "events/two-services", "index", "start/first-task")),
 }
 FROM_NOTHING: Final = [
