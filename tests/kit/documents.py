@@ -40,7 +40,7 @@ from tests.kit.forked import command
 from tests.kit.serving import free_port
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-BIN: Final = os.environ.get("SEAPOST_TEST_BIN") or Path(sys.executable).parent
+BIN: Final = Path(sys.executable).parent
 DOCS: Final = ROOT / "docs"
 SHOP: Final = tuple(DOCS / "events" / f"{name}.md" for name in ("append", "handle", "testing", "routes"))
 """These pages build one project, in this order."""
