@@ -190,7 +190,8 @@ def _project(pages, folder, smtp, **env):
 
 def _schedule(tab):
     """The blocks with which the page on schedules begins, after a stand-in for the function that its task calls."""
-    blocks = [one.text for one in blocks_of(ROOT / "docs/tasks/scheduling.md", tab=tab) if not one.section]
+    found = blocks_of(ROOT / "docs/tasks/scheduling.md", tab=tab)
+    blocks = [one.text for one in found if one.section == found[0].section]
     return ["def delete_old_exports(): ...\n" + blocks[0], *blocks[1:]]
 
 
