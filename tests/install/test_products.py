@@ -77,7 +77,9 @@ def servers(new_environment, form):
 
 def test_the_demo_delivers_every_order(servers, folder):
     """It leaves no file behind."""
-    done = servers.run("seapost", "demo", folder=folder)
+    with servers.start("seapost", "demo", folder=folder) as demo:
+        done = demo.finish(seconds_max=300)
+    assert done.code == 0, done.stderr
     assert re.search(r"(?m)^evidence: orders=2000 invoices=2000 lost=0 surplus=0 kills=[1-9]", done.stdout)
     assert list(folder.iterdir()) == []
 
