@@ -28,7 +28,7 @@ def test_every_plan_takes_the_same(lean_kernel: Kernel, planner: str) -> None:
     kernel.claim()
     for _ in range(2):
         ids = [append_of(kernel, tenant, count) for tenant, count in zip(tenants, (20, 2, 9), strict=True)]
-        first = kernel.claim(limit=2, first_shard=5)
+        first = kernel.claim(limit=2, first_lane=5)
         assert [claim.fence.event_id for claim in first] == sorted([ids[2][0], ids[0][0]])
         claims = kernel.claim(limit=17, lease=timedelta(seconds=1))
         assert Counter(claim.lane for claim in claims) == {1: 8, 4: 2, 6: 7}

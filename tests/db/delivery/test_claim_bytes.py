@@ -34,7 +34,7 @@ def test_fair_lanes_share_the_bytes(kernel):
     fair(kernel, 4)
     for lane in (0, 1, 3):
         append_of(kernel, tenant_in(kernel, lane, 4), 20)
-    (alone,) = claim(kernel, 1, first_shard=2)
+    (alone,) = claim(kernel, 1, first_lane=2)
     assert alone.lane == 3
     assert sorted(one.lane for one in claim(kernel, int(6.5 * len(alone.envelope)))) == [0, 0, 1, 1, 3, 3]
 

@@ -64,10 +64,10 @@ def test_a_claim_smaller_than_the_lanes_goes_round(kernel: Kernel) -> None:
     """With batches of two and five lanes waiting, three claims serve them all when each begins where the last ended."""
     fair(kernel, 8)
     _backlogs(kernel, 8, dict.fromkeys((0, 2, 3, 5, 7), 4))
-    assert _lanes(kernel.claim(limit=2, first_shard=0)) == {0: 1, 2: 1}
-    assert _lanes(kernel.claim(limit=2, first_shard=3)) == {3: 1, 5: 1}
-    assert _lanes(kernel.claim(limit=2, first_shard=6)) == {7: 1, 0: 1}
-    assert _lanes(kernel.claim(limit=1, first_shard=8)) == {0: 1}
+    assert _lanes(kernel.claim(limit=2, first_lane=0)) == {0: 1, 2: 1}
+    assert _lanes(kernel.claim(limit=2, first_lane=3)) == {3: 1, 5: 1}
+    assert _lanes(kernel.claim(limit=2, first_lane=6)) == {7: 1, 0: 1}
+    assert _lanes(kernel.claim(limit=1, first_lane=8)) == {0: 1}
 
 
 def test_within_a_lane_the_oldest_comes_first(kernel: Kernel, clock: Clock) -> None:
