@@ -26,11 +26,10 @@ def run():
 """
 UNFIT = """
 from django.tasks import task
-from seapost.inbox.failures import ArgumentsUnfit
 
 @task
-def run():
-    raise ArgumentsUnfit("It has no parameter colour")
+def run(colour):
+    pass
 """
 FAULTS = {  # the module in the worker's release, the cause and the stored message
     "library": (
@@ -41,7 +40,7 @@ FAULTS = {  # the module in the worker's release, the cause and the stored messa
     "setting": (MODULE.format("settings.KEY"), "import_failed-AttributeError", "AttributeError at jobs/setting.py:4"),
     "variable": (MODULE.format("os.environ['UNSET']"), "import_failed-KeyError", "KeyError at jobs/variable.py:4"),
     "syntax": (MODULE.format("def"), "import_failed-SyntaxError", "SyntaxError at syntax.py:4"),
-    "unfit": (UNFIT, "arguments_unfit", "It has no parameter colour"),
+    "unfit": (UNFIT, "arguments_unfit", "run() missing 1 required positional argument: 'colour'"),
     "renamed": ("", "no_handler", "The task jobs.renamed:run was not found"),
     "removed": (None, "no_handler", "The task jobs.removed:run was not found"),
 }
@@ -57,6 +56,56 @@ from seapost.django import project
 for one in asyncio.run(runtime.Operator(settings=project.settings()).deliveries(messages=True)).items:
     error = run.get_backend().get_result(str(one.event_id)).errors[0]
     print(one.state, one.cause, one.error_message, error.exception_class_path, error.traceback, sep="|")
+"""
+KINDS = """
+import functools
+from django.db import transaction
+from django.tasks import task
+from seapost.django.tasks import options
+
+def with_client(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function("client", *args, **kwargs)
+    return call
+
+@task
+def bare(account): pass
+
+@task
+async def awaited(account): pass
+
+@task
+@transaction.atomic
+def decorated(account): pass
+
+@task
+@with_client
+def injected(client, account): pass
+
+@options(resumable=True)
+@task
+def resumable(account): pass
+
+@options(process=True)
+@task
+def in_child(account): pass
+
+@task
+@with_client
+def faulty(client, account, full): len(account)
+
+@task
+def recursive(account, full): recursive.call()
+"""
+UNFIT_KINDS = ("bare", "awaited", "decorated", "injected", "resumable", "in_child")
+LIST = """
+import asyncio
+from seapost import runtime
+from seapost.django import project
+
+for one in asyncio.run(runtime.Operator(settings=project.settings()).deliveries(messages=True)).items:
+    print(one.state, one.cause, one.error_message, sep="|")
 """
 
 
@@ -87,6 +136,24 @@ def test_each_fault_has_its_own_cause_and_uses_no_attempt(site):
     assert "|builtins.ModuleNotFoundError|ModuleNotFoundError at jobs/library.py:4\n" in shown
     assert "No module named 'pdf_library'" in log
     assert "pdf_library" not in shown
+
+
+@pytest.mark.slow
+def test_a_job_with_the_argument_of_a_newer_release_waits(site):
+    """As after a rollback, for each kind of task. A `TypeError` of the task's own code still uses its one attempt."""
+    site.write(SETTINGS, tasks=KINDS)
+    names = (*UNFIT_KINDS, "faulty", "recursive")
+    calls = "".join(f"tasks.{name}.enqueue(7, full=True)\n" for name in names)
+    site.manage("shell", "-c", f"{MIGRATE}from jobs import tasks\n{calls}")
+    with site.worker():
+        admin = site.database.connect(autocommit=True)
+        eventually_row(admin, TRIED_TWICE.format(len(UNFIT_KINDS)), deadline_seconds=60)
+    shown = site.manage("shell", "-c", LIST)
+    for name in UNFIT_KINDS:
+        assert f"retrying|arguments_unfit|{name}() got an unexpected keyword argument 'full'" in shown
+    assert (
+        sum(one.startswith("quarantined|") and "|TypeError at jobs/tasks.py" in one for one in shown.split("\n")) == 2
+    )
 
 
 @pytest.mark.scenario
