@@ -1,5 +1,9 @@
 """An inbox whose handlers build their own receipts, to record what they decided.
 
+An ordinary receipt says only that an event was applied. Here it can also say how, for example that billing work was
+scheduled. A projection, which derives tables from events, is built on this class. It applies the events of each
+aggregate, such as an invoice, in the order of their revisions. `transaction.py` runs the handlers.
+
 ```python
 inbox = seapost.DecidingInbox(
     "metering", destination="metering", receipt=MeteringReceipt, moment="committed_at", receipts=RECEIPTS
@@ -12,8 +16,9 @@ def advance(transaction, event, context):
     return MeteringReceipt.assemble(**context.common, outcome="work_scheduled")
 ```
 
-As in every inbox, `inbox_begin_v1` locks the events, so a second copy of one waits for the first one's commit and then
-gets its receipt. The handlers run, and `inbox_finish_v1` stores their receipts in the same transaction.
+As in every inbox, the transaction first locks its events, so a second copy of one waits for the first one's commit and
+then gets its receipt. The handlers run, and their receipts are stored in the same transaction. A subclass can override
+`begin` to return a `Round`, which keeps state for all those handlers, such as rows that it has read in one query.
 
 | The handler | Its writes | Receipt | Outcome |
 |---|---|---|---|
@@ -118,6 +123,7 @@ A result that is a `Retry` or `Reject` is the event's outcome. A raised `Retry` 
 """
 
 Verdict = Retry | Reject | None
+"""What a `Round` decides before a handler runs: the event's outcome, or None to let it run."""
 
 NOT_STARTED: Final = Retry("the transaction ended before this event", code="deferred")
 """The result, as a `Round` sees it, of an event whose handler did not run. A later transaction takes it."""
@@ -286,5 +292,9 @@ def read_decided(
 
 
 def events_max_of(inbox: DecidingInbox) -> int:
-    """The most events of one transaction. A serial projection runs only one at a time, so it may take more locks."""
+    """The most events of one transaction.
+
+    Each event takes a lock. A projection that applies one event at a time has only one transaction open, so that one
+    may take twice as many.
+    """
     return TRANSACTION_EVENTS_MAX * (2 if inbox.is_in_line else 1)

@@ -1,8 +1,16 @@
 """Validates the receipts of a deciding inbox before they are stored, and rebuilds them for redeliveries.
 
+A deciding inbox is one whose handlers return their own receipts, to record what they decided (`inbox.py`). `common`
+gives a handler the fields that it may not choose, and `check` examines what it returns. For example, a receipt with
+another event's ID raises `ContractError`, which rolls the handler's writes back.
+
 The database keeps a receipt's reference, its commit time and its candidate, which is the canonical JSON that its digest
 covers. Every field outside the digest must follow from these three, so that each redelivery gets the same bytes
 (DLV-14, DLV-20).
+
+A receipt class has an `addressing`, which names the fields for its reference and digest, lists those `outside` the
+digest, and maps JSON names to `python` names. `moment` is the field for the commit time. A `target` is given for a
+projection, an inbox that derives tables from events, and holds its name and version.
 """
 
 from __future__ import annotations

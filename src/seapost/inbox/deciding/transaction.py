@@ -1,7 +1,18 @@
 """The transaction of a deciding inbox: `prepare` before it, and receipts that the handlers make.
 
-The inbox's `begin` may return a `Round`, which keeps state in memory from one handler to the next. That state cannot be
-undone for one event, so any handler that raises rolls the whole transaction back.
+A deciding inbox is one whose handlers return their own receipts, to record what they decided (`inbox.py`). `Scheduler`
+starts this transaction in a thread, and the base class opens and commits it (`transactions/transaction.py`). In order:
+
+- `prepare`, an optional function of the application, does the slow work for all the events, before a connection is
+  taken.
+- The events are locked, and those that have a receipt are left out.
+- The inbox's `begin` may return a `Round`, which keeps state in memory from one handler to the next.
+- Each handler runs, unless the round's `verdict` or `prepare` has already decided the event's outcome.
+- The round is closed, and the receipts are written.
+
+A round's state cannot be undone for one event, so any handler that raises rolls the whole transaction back. For
+example, the third of ten handlers raises, and the other nine events run again. They keep their results of `prepare` if
+those are immutable. Otherwise `prepare` is called again, because the rolled-back code may have changed them.
 """
 
 from collections.abc import Iterable, Sequence
@@ -51,7 +62,7 @@ class DecidingTransaction(HandlerTransaction):
 
     @override
     async def _apply(self, guard: Guard) -> None:
-        new = await self._begin(guard, short_locks=False)  # these transactions lock in one order
+        new = await self._begin(guard, short_locks=False)  # no short lock timeout: they all lock in one order
         assert self.committed_at is not None  # noqa: S101 - set by `_begin`
         self._timestamp = write_timestamp(self.committed_at)
         if new:
@@ -60,7 +71,7 @@ class DecidingTransaction(HandlerTransaction):
                 self.items[position].is_prepared_used = True
             items = [arrived(self.items[position], self.items[position].prepared) for position in new]
             self._round = self._deciding.begin(self._opened.handed, items)
-            if self._monitor.scope > ChangeScope.DATA:
+            if self._monitor.scope > ChangeScope.DATA:  # `begin` may have set parameters for all the handlers
                 await guard.accept()
         results: list[object] = []
         receipts: list[NewReceipt] = []

@@ -1,7 +1,12 @@
 """Looks up one receipt, with the result `found`, `not_found` or `conflicting` (RCP-07, RCP-09).
 
-The caller names the receipt by its quad: reference, schema version, digest algorithm and digest. It also says which
-event and consumer the receipt must be about (RCP-05). Receipts cannot be listed or searched.
+This lets another service check that the consumer really has a receipt. `Versions` passes its request here
+(`receiving/versions.py`). The caller names the receipt by its quad: reference, schema version, digest algorithm and
+digest. It also says which event and consumer the receipt must be about (RCP-05). Receipts cannot be listed or searched.
+
+For example, a request that names the right reference but another digest gets `conflicting`, and nothing of the stored
+receipt. If everything matches, the receipt is rebuilt from its stored *candidate*, the JSON that its digest covers
+(`writing.py`).
 """
 
 import hmac
@@ -93,7 +98,7 @@ async def read_receipt(receiving: Receiving, request: ReceiptReadRequest) -> Rec
 
 def _is_about(writer: ReceiptWriter, subject: ReceiptSubject, candidate: bytes) -> bool:
     """Whether the stored candidate is the one expected of this event."""
-    if isinstance(writer, DecidedReceipts):
+    if isinstance(writer, DecidedReceipts):  # a handler has built it, so only its standard fields are predictable
         return writer.is_about(subject, candidate)
     # The candidate covers type, version, destination and consumer: equal bytes are equal in all of them.
     return hmac.compare_digest(candidate, writer.candidate(subject))

@@ -1,5 +1,9 @@
 """Builds the receipt and the acknowledgement with which a consumer answers an event, in canonical JSON.
 
+The receipt says that this consumer has applied the event. The acknowledgement names that receipt, and the dispatcher
+checks both before it settles the delivery. Each inbox has a `ReceiptWriter`, which is a `ConsumerReceiptWriter` unless
+its handlers build their own receipts (`deciding/receipts.py`).
+
 The database keeps a receipt's reference, its commit time and its candidate, which is the JSON that its digest covers.
 Receipt and acknowledgement follow from these alone, so every redelivery gets the same bytes (DLV-14, DLV-20). For
 speed, the usual texts are filled into templates (`contracts.receipt_text`).
@@ -32,7 +36,7 @@ class ReceiptSubject(NamedTuple):
 
 
 class ReceiptWriter(Protocol):
-    """Writes one receipt type; `receipt_type` and `schema_version` must be what the member expects."""
+    """Writes one receipt type. Its `receipt_type` and `schema_version` must be those that the event's route names."""
 
     receipt_type: str
     schema_version: str

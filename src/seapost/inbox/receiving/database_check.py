@@ -1,4 +1,9 @@
-"""Checks that a consumer's database can take receipts. Inboxes that share one check need no connection while idle."""
+"""Checks that a consumer's database can take receipts: it must answer, and must not be read-only.
+
+`Receiving.ready` calls this. The check also reloads the `MemberDirectory`, the in-memory copy of the routes that are
+registered in that database (`directory.py`). Several inboxes can share one check and its pool, so that they need no
+connections of their own while they are idle.
+"""
 
 import asyncio
 import math
@@ -10,7 +15,7 @@ from seapost.store.handler_transaction import is_read_only
 
 
 class DatabaseCheck:
-    """Callers that wait for a check in progress share its success."""
+    """Runs one check at a time. If it succeeds, the callers that were waiting for it need no check of their own."""
 
     def __init__(self, pool: AsyncPool, directory: MemberDirectory | None = None) -> None:
         self.pool = pool
@@ -19,7 +24,7 @@ class DatabaseCheck:
         self._passed_at = -math.inf
 
     async def is_writable(self) -> bool:
-        """Read the registry and the server's state; raises what the database raises."""
+        """Reload the routes, and return whether the server takes writes. Raises what the database raises."""
         asked_at = monotonic()
         async with self._lock:
             if self._passed_at < asked_at:

@@ -1,11 +1,16 @@
-"""The consumer's own copy of the delivery set registry, kept in memory (REF-11, AMB-03).
+"""The consumer's own copy of the registered routes, kept in memory (REF-11, AMB-03).
 
-A delivery set lists who must get each event type, and each entry is a member. The inbox applies a delivery only if the
-set that it names has this consumer as a member.
+A *delivery set* is a stored version of all the producer's routes. Each route in it is a *member*, such as
+"`invoice.paid` version 1 goes to the consumer `billing`". A set's *definition* is its content, and a *candidate* is
+that content as canonical JSON. A delivery names its set by a *quad*: version, schema version, digest algorithm and
+digest. `Examiner` accepts the delivery only if that set has this consumer as a member.
 
-Definitions are immutable, so the copy is never wrong, only incomplete. Only an unknown definition makes the directory
-read the database again, and at most once in `REFRESH_SECONDS_MIN`, whatever a dispatcher sends. If that does not find
-it, the inbox asks the dispatcher, and stores the answer if it has the digest that the delivery names.
+Definitions are immutable, so the copy is never wrong, only incomplete. A request makes the directory read the database
+again only if it names an unknown definition, and at most once in `REFRESH_SECONDS_MIN`, whatever a dispatcher sends.
+
+For example, a producer in another service adds a route, so its next delivery names a new set. `know` does not find that
+in the consumer's database, and the inbox answers with a retry that asks for the definition. The dispatcher sends it
+with the next request, and `accept` stores it if it has the digest that the delivery names.
 """
 
 import asyncio
@@ -36,7 +41,7 @@ _RouteKey = tuple[DefinitionQuad, str, str, str]
 
 
 class MemberDirectory:
-    """Finds the frozen member that a delivery names, among those registered in this database."""
+    """Finds the member that a delivery names, among those registered in this database."""
 
     def __init__(self, pool: AsyncPool) -> None:
         self._pool = pool

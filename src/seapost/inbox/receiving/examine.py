@@ -1,4 +1,15 @@
-"""Validates a delivery before any transaction is opened for it, in this order and without I/O.
+"""Validates a delivery before any transaction is opened for it, and without I/O.
+
+`Receiving` makes an `Examiner` for each request. A delivery is either `Refused` with its outcome, or becomes an
+`Accepted`, which carries the event's state through the rest of the inbox.
+
+A *delivery set* is a stored version of all the producer's routes, and each delivery names the one that it was made
+under. A *member* is one route in it, such as "`invoice.paid` version 1 goes to the consumer `billing`"
+(`directory.py`). A member also names the type of receipt that it expects. If the consumer is a *projection*, which
+derives tables from events, the member names the version of it that must apply the event. An *upcaster* converts an
+event of an older schema version for a newer handler.
+
+The checks run in this order:
 
 | Found | Outcome |
 |---|---|
@@ -8,9 +19,9 @@
 | the envelope is another event than the delivery says | non_retryable, identity_conflict |
 | delivery set version and digest not known here yet | retryable, dependency_unavailable |
 | delivery set known with another schema version or algorithm | non_retryable, digest_conflict |
-| no such member, or it is another consumer's | non_retryable, identity_conflict |
+| the set does not route this event to this destination and consumer | non_retryable, identity_conflict |
 | the member expects another receipt type | retryable, dependency_unavailable: this consumer is too old or too new |
-| the member names another projection | retryable, dependency_unavailable: it is meant for another version (SET-32) |
+| the member names another version of the projection | retryable, dependency_unavailable (SET-32) |
 | no handler or upcaster for the type and version | non_retryable, schema_unknown: the dispatcher allows for a rollout |
 | the payload breaks its class | non_retryable, schema_invalid |
 
@@ -51,11 +62,18 @@ class Accepted:
     Application code may change what it is given, so each call takes its own event. Only the first one is decoded ahead.
 
     Attributes:
+        subject: the event's ID, type, version and digest, as its receipt states them.
         candidate: the canonical JSON of the receipt to write if the event is new; empty if its handler builds one.
-        is_prepared, prepared, refusal: what `prepare` found before the transaction.
-        is_prepared_used: a deciding inbox has handed `prepared` itself to application code.
+        opened: the parsed envelope, which holds the event's payload and metadata.
+        is_prepared, prepared, refusal: whether `prepare` has run, and its result or error. That is an optional function
+            of the application, which does a handler's slow work before the transaction.
+        is_prepared_used: application code has been given `prepared` without a copy, and may have changed it. After a
+            rollback, `deciding/transaction.py` then calls `prepare` again, unless the value is immutable.
         run: the ID of the first event with its ordering key, if the request has several with that key.
         scope: the Sentry scope of the latest call for this event.
+        caller: the deadline and state of its call outside a transaction (`effects/caller.py`).
+        has_checkpoint: it is a job of a resumable task, and has stored some progress.
+        is_cancelled: the application has cancelled the job.
     """
 
     delivery: IncomingDelivery
@@ -138,7 +156,11 @@ class Examiner:
         self._routes: dict[tuple[int, str, str], Handler | Refused] = {}
 
     def examine(self, delivery: IncomingDelivery) -> Accepted | Refused:
-        """Validate one delivery; only a validator or an upcaster can raise. The request must outlive this."""
+        """Validate one delivery. Only the application's validators and upcasters can raise.
+
+        The caller must keep the request's deliveries alive while it uses this examiner. Routes are cached by the `id`
+        of a delivery's `definition`, which identifies its delivery set, and Python reuses the `id` of a freed object.
+        """
         if delivery.digest_algorithm != ALGORITHM:
             return _ALGORITHM
         if not hmac.compare_digest(sha256(delivery.envelope).digest(), delivery.digest):
@@ -163,7 +185,7 @@ class Examiner:
         event = handler.upcast(event)
         subject = ReceiptSubject(opened.event_id, opened.event_type, opened.event_schema_version, delivery.digest.hex())
         inbox = self._inbox
-        if self._select is not None:
+        if self._select is not None:  # all jobs of a queue have one event type, and the payload names the task
             handler = self._select(event) or handler
         return Accepted(delivery, event, handler, subject, inbox.receipts.candidate(subject), opened, inbox.name)
 

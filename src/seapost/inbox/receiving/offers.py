@@ -1,7 +1,16 @@
 """Stores what a projection was offered and did not apply: failed events, and revisions that are not routed to it.
 
-A projection's completeness proof must account for every event, and a later version may be able to apply what this one
-could not.
+A projection is an inbox that derives tables from events, and it can have several versions. Its *completeness proof*
+checks that a version has accounted for every event. So an event that was delivered, or *offered*, must leave a trace
+even if it has no receipt. A later version may also be able to apply what this one could not. `Receiving` calls
+`note_revisions` before it applies a request, and `keep` afterwards.
+
+For example, version 1 rejects an event from another service. `keep` stores its envelope in the projection's database,
+where the proof counts it and version 2 finds it.
+
+A projection also applies the revisions of each aggregate, such as an invoice, in order. Suppose that revision 4 has a
+type that is not routed to it. Revision 5 would wait forever, so the dispatcher sends word of revision 4 along with it,
+and `note_revisions` stores that.
 """
 
 import asyncio
@@ -31,7 +40,9 @@ class Offers:
         if self._target is None:
             return
         failed = {at: request.deliveries[at] for at in offered if _is_failure(open_request.outcomes.get(at, DEFERRED))}
-        if not self._target.concurrent:  # a feed would skip the events that a cutover defers, and overtake them
+        # A switch of versions defers events with a failure that concerns the whole destination. Those are not stored
+        # if order matters: the feed, which polls for a version's missing events, would skip and so overtake them.
+        if not self._target.concurrent:
             failed = {at: one for at, one in failed.items() if not _is_general_failure(open_request.outcomes[at])}
         if not failed:
             return

@@ -4,6 +4,22 @@ Only the receipts in the consumer's database decide whether an event is new. The
 `Scheduler` divides it into transactions, and `Effects` runs the functions that need none. The deadline ends the
 request, but not the work. An event whose function has started is answered as running, and `Ownership` keeps it with
 this process.
+
+For example, a request has three events and 30 s. The first has a receipt already, and is acknowledged without a call.
+The second is handled and acknowledged. The third is still running at the deadline, so the dispatcher delivers it again
+later, and that delivery waits for the same call.
+
+These terms come from other modules:
+
+- A *delivery set* is a stored version of the producer's routes, and its *definition* is its content. An inbox that does
+  not know the set that a delivery names can ask the dispatcher for it (`directory.py`).
+- A *projection* is an inbox that derives tables from events. The events that it was *offered* and did not apply are
+  stored (`offers.py`). With `is_in_line` it applies one event at a time (`scheduling/serial_queue.py`).
+- `prepare` is an optional function that does a handler's slow work before the transaction (`effects/runner.py`).
+- An *owner row* tells other processes that this one is running an event's function (`effects/ownership.py`).
+- A *start record* counts an event's only attempt as failed before it begins, so that a crash cannot cause a second
+  start (`model/single_start.py`).
+- An *adapter* lets handlers use the connections of a library such as SQLAlchemy (`drivers.py`).
 """
 
 import asyncio
@@ -46,10 +62,11 @@ from seapost.transport.protocol import DeliveryRequest
 _REQUEST: Final = Retryable(
     ErrorCode.DEPENDENCY_UNAVAILABLE, DEFINITION_REQUESTED, failure=Failure(Blame.NONE, wants=Want.DEFINITION)
 )
+"""The outcome that asks the dispatcher to send the definition of an unknown delivery set."""
 CLOSE_POLL_SECONDS: Final = 0.01
 RELEASE_AFTER_SECONDS: Final = 1.5
 """A request that reports its progress releases the events that have found no slot after this long."""
-NAMED_MAX: Final = 100
+NAMED_MAX: Final = 100  # the most running functions that are logged when a stop begins
 
 _log = get_logger("seapost.inbox")
 
@@ -131,7 +148,7 @@ class Receiving:
     def records_starts(self) -> bool:
         """Whether it writes start records for effects with one attempt.
 
-        Celery's relay writes none: it may publish twice.
+        The relay that publishes Celery's messages writes none, because it is allowed to publish one twice.
         """
         is_relay = getattr(self.inbox, "sharing", None) is not None
         return not is_relay and any(one.effect for one in self.inbox.handlers.values())
@@ -266,7 +283,8 @@ class Receiving:
                 if not open_request.unanswered and (events := self._scheduler.admit(open_request, items)):
                     await self._apply(open_request, events)
         except asyncio.CancelledError:
-            # The leases are released next, while the functions still run.
+            # A stopping dispatcher releases the leases next, while the functions still run. Owner rows keep other
+            # workers from starting them again.
             if open_request.unanswered and open_request.is_stopping():
                 open_request.is_closed = True
                 await self._ownership.announce(open_request)
@@ -351,5 +369,5 @@ def keeping_events(receivings: Sequence[Receiving]) -> AbstractContextManager[No
 
 
 def share_pool(receiving: Receiving) -> None:
-    """For an inbox without an explicit concurrency; see `Scheduler.share_pool`."""
+    """Leave a part of the application's pool free. Call it for an inbox whose concurrency has not been set."""
     receiving._scheduler.share_pool()  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not a public method

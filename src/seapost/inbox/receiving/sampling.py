@@ -1,4 +1,9 @@
-"""The health and revision gaps of a running inbox (MET-04, MET-05)."""
+"""Keeps the gauges of a running inbox current: its health, and its revision gaps (MET-04, MET-05).
+
+`Receiving` creates the `Sampler`, which calls `read` periodically (`telemetry/sampler.py`). Only a projection, an inbox
+that derives tables from events, has gaps. A gap is open while an event waits for an earlier revision of the same
+entity, as when revision 5 of an invoice has arrived and revision 4 has not.
+"""
 
 from collections.abc import Awaitable, Callable
 
@@ -16,7 +21,7 @@ def inbox_sampler(inbox: Inbox, pool: AsyncPool, ready: Callable[[], Awaitable[N
 
     async def read(gauges: Gauges) -> None:
         await ready()
-        if inbox.projection is not None:  # another replica may have opened or closed a gap
+        if inbox.projection is not None:  # ask the database: another process may have opened or closed a gap
             async with pool.connection() as connection, connection.transaction():
                 gauges.revision_gaps(inbox.name, await projections.count_gaps(connection, target=inbox.projection))
 

@@ -1,7 +1,13 @@
 """Routes deliveries among the versions of a projection, which share a destination and consumer name.
 
-Each event's frozen member names the version that must apply it, so during a cutover one batch can have events for both
-(SET-32).
+A projection is an inbox that derives tables from events. While the application moves to a new version of it, both
+versions have an inbox, each run by a `Receiving`. The worker and the HTTP receiver pass every request through
+`Versions`, even for an ordinary consumer with a single inbox.
+
+A delivery refers to the route under which it was stored, called its *member* (`directory.py`). That route never
+changes, and names the version that must apply the event (SET-32). For example, just after the switch, a request has
+three older events for version 1 and two newer ones for version 2. Each inbox gets its share at the same time, and the
+five outcomes are returned in the request's order.
 """
 
 import asyncio
@@ -36,7 +42,12 @@ class Versions:
         self._directory = MemberDirectory(receivings[0].pool)
 
     def transport(self) -> InProcessTransport:
-        """The transport for a dispatcher in this process. It tells the dispatcher how much each function can take."""
+        """The transport for a dispatcher in this process.
+
+        It tells the dispatcher how much to claim: the size of a batch handler's batches, or how many slots another
+        function has and uses. It also says whether the inbox writes start records, which make an effect with one
+        attempt start at most once.
+        """
         transport, first = InProcessTransport(self.receive, keeps_order=self.keeps_order), self._receivings[0]
         sizes: dict[str, int] = {}
         occupancies: dict[tuple[str, str], partial[Occupancy]] = {}

@@ -1,4 +1,18 @@
-"""Decides in which order a request's events get their transactions, and which of them must run alone."""
+"""Decides in which order a request's events get their transactions, and which of them must run alone.
+
+`Scheduler` passes each request's validated events through `admit`, before they wait in its `Backlog`. An event gets a
+sort key, and perhaps a *partition*: a group of events that must not overtake each other.
+
+- The events of a *run*, which are several events of one ordering key, keep the request's order and form a partition.
+- A projection, which derives tables from events, may apply one event at a time. All its events then form one partition,
+  in the order of its *serial queue* (`serial_queue.py`).
+- Any other `DecidingInbox`, whose handlers build their own receipts, has methods that say both (`deciding/inbox.py`).
+- Other events have no partition. They are grouped by the kind of handler, and then sorted by priority and ID.
+
+A *suspect* is an event whose transaction has failed when it could not be divided further. For example, one of 50 events
+raises, and raises again alone. When the dispatcher retries it, it gets a transaction of its own at once, and so does
+not roll back 49 others again.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -70,16 +84,20 @@ class Admission:
 
 
 def _new_pace(inbox: Inbox, handler: Handler) -> Pace:
-    """The pace of a handler that has not run yet."""
+    """The `Pace` of a handler that has not run yet. It will learn how many events should share a transaction."""
     if handler.batch_max is not None:
         return BatchPace(1 if inbox.transaction_per_event else handler.batch_max)
     if not isinstance(inbox, DecidingInbox):
         return Pace(TRANSACTION_SECONDS, 1 if inbox.transaction_per_event else EVENTS_MAX)
     pace = Pace(DECIDING_TRANSACTION_SECONDS, 1 if inbox.transaction_per_event else events_max_of(inbox))
-    pace.seconds = 0.0  # its slow work is in `prepare`, which wants whole batches from the start
+    pace.seconds = 0.0  # skip the first lone event: the slow work is in `prepare`, which wants whole batches
     return pace
 
 
 def _outlives_split(inbox: Inbox, item: Accepted) -> bool:
-    """Whether the handler's thread could go on after a rollback, beside its repeat, and so exceed a tenant's limit."""
+    """Whether the event must run alone if its destination limits the concurrent events of each tenant.
+
+    When a shared transaction stalls, it is rolled back and its events run again. A synchronous handler's thread cannot
+    be stopped, so it would go on beside its repeat, and exceed the limit.
+    """
     return not (item.handler.is_async or item.handler.batch_max or isinstance(inbox, DecidingInbox))

@@ -2,6 +2,9 @@
 
 That happens when handlers call a slow service inside their transactions. After about two seconds of it, the inbox logs
 a warning once, and its transactions take an advisory lock from which `seapost status` learns of the problem.
+
+The watchdog of `Scheduler` calls `observe` every 50 ms. A transaction is idle if its handler is running, usually takes
+at least 10 ms or has taken that long now, and has no statement in progress.
 """
 
 import math

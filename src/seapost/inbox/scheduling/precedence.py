@@ -10,7 +10,9 @@ and ten times as long as the quick one, which must take under 1 s.
 
 The cost is that the reports have 3 connections instead of 4, although the fourth may be idle most of the time.
 
-This module does no I/O and reads no clock.
+`Scheduler` asks before it uses the last connection. A handler is represented by its `Pace`, which holds the average
+duration of its calls (`pacing.py`). An event is *released* when it has found no connection, and goes back to the
+dispatcher. This module does no I/O and reads no clock.
 """
 
 from collections.abc import Iterable

@@ -14,7 +14,9 @@ service is also overloaded for a round before the limit is found. And calls that
 slow, so a quick service may get as many calls as the ceiling allows. An application that knows the service's capacity
 should set `concurrency`.
 
-This module does no I/O and reads no clock. `FunctionQueue` tells it about each call.
+`prepare` is an optional function that does a handler's slow work before the transaction. The *ceiling* is the most that
+the limit may reach. This module does no I/O and reads no clock. `FunctionQueue`, which counts a function's running
+calls, tells it about each one.
 """
 
 import math
@@ -74,6 +76,7 @@ class Ramp:
 
     def __init__(self, ceiling: int) -> None:
         self.limit, self._ceiling, self.obstacle = START, ceiling, Obstacle.FEW_RESULTS
+        # `_too_many` is the limit that last had to be halved, or 0.
         self._round, self._too_many, self._usual_failures = _Round(), 0, 0.0
         self.failing_rounds = 0
         self._best_seconds = math.inf
@@ -120,7 +123,10 @@ class Ramp:
             self._halve(Obstacle.FAILURES)
 
     def starved(self, round_: int) -> None:
-        """The function starves the event loop. Halve a limit above `START`, and lower any other to one."""
+        """The function blocks or computes so much that the event loop cannot do its other work (`starvation.py`).
+
+        Halve a limit above `START`, and lower any other to one.
+        """
         if round_ == self._round.number and self.limit > START:
             self._halve(Obstacle.STARVATION)
         elif round_ == self._round.number:

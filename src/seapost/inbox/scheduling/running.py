@@ -1,8 +1,20 @@
 """A transaction in progress, and what its end means for its events.
 
-An event gets a failure as its outcome only if it was alone in the transaction, or raised before using it. After any
-other failure the suspected event runs again alone; if no event is suspected, the transaction is halved. A batch
-handler's failure names no event, so its batch is halved too, unless that would take too long.
+`Scheduler` keeps a `RunningTransaction` for each transaction that it starts. Its watchdog asks whether the present
+*step*, such as one handler's call or the commit, has taken too long. At the end it calls `committed` or `failed`. These
+give the events their outcomes, and inform each handler's *pace*, which sizes its next transactions (`pacing.py`).
+
+Several events can share a transaction, so a failure must first be traced to one of them. An event gets a failure as its
+outcome only if it was alone in the transaction, or raised before using it. After any other failure, the event whose
+handler was running is the *suspect*, and runs again alone. If there is none, the transaction is halved. A batch handler
+gets all events in one call, so its failure names none. Its batch is halved too, unless that would take too long.
+
+For example, the 7th of 50 handlers writes a row and raises. Everything is rolled back, and all 50 events are queued
+again. The 7th now runs alone, and only if it raises again is that its outcome. Had the commit failed instead, the
+events would run again in transactions of at most 25.
+
+`is_round` marks the transaction of a `DecidingInbox`, whose handlers build their own receipts (`deciding/inbox.py`). It
+also runs application code outside its handlers: `prepare` before it connects, and the methods of a `Round` around them.
 """
 
 from collections import defaultdict
@@ -44,6 +56,8 @@ class RunningTransaction:
     """One started transaction.
 
     Attributes:
+        ended: resolves when the transaction's task or thread has finished with it.
+        answers: builds and logs the outcomes.
         was_serial: it started while its handler's shared transactions ran one at a time, after a lock conflict.
         overlapped: another transaction of the inbox ran at the same time.
     """
@@ -158,7 +172,11 @@ class RunningTransaction:
             pace.committed(overhead_seconds)
 
     def failed(self, error: BaseException) -> None:
-        """Answer the events whose failure is certain. The others will run again, in smaller transactions."""
+        """Answer the events whose failure is certain. The others will run again, in smaller transactions.
+
+        A commit that got no response is *unconfirmed*: it may have succeeded, so no outcome may say that it was rolled
+        back. An outage before any handler has started is not the event's fault, and uses no attempt.
+        """
         events, answers = self.events, self.answers
         is_unconfirmed = self.transaction.is_committing and not is_refusal(error)
         if len(events) == 1:

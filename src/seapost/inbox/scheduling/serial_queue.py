@@ -1,8 +1,15 @@
 """Orders the events of one request for a projection version that applies one event at a time (ORD-02).
 
+A projection is an inbox that derives tables from events. An aggregate is the entity that an event is about, and a
+revision numbers its events. `Receiving` builds a `SerialQueue` for each request, and `blocked` is asked before each
+transaction starts.
+
 They run in the order of their IDs, except that an aggregate's revisions always ascend. An event that is unfinished or
 must be retried blocks those behind it. What a failure means for later requests is decided in SQL; see
 `sql/functions/ordering/retried.sql`.
+
+For example, a request has the IDs 1 (invoice A, revision 2), 2 (invoice B, revision 1) and 3 (invoice A, revision 1).
+They run in the order 2, 3, 1, because 1 must wait for A's first revision. If 2 fails, neither of the others starts.
 """
 
 from collections.abc import Hashable, Mapping, Sequence

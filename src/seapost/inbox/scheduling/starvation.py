@@ -6,8 +6,8 @@ another worker may repeat the event. So each call is timed, and the time of thos
 
 For example, an `async def` effect uses a blocking HTTP client, which takes 0.5 s. Eight such calls in a row would stop
 the loop for 4 s. Instead, after any stretch of over 0.4 s without an `await`, the function's calls pause for 0.2 s, in
-which the loop catches up. After two calls the sum has reached 1 s. `FunctionQueue` then logs a warning, and `Ramp`
-lowers the limit from 8 to 1.
+which the loop catches up. After two calls the sum has reached 1 s. `FunctionQueue`, which counts the function's calls,
+then logs a warning. `Ramp`, which sets how many may run at once, lowers that limit from 8 to 1.
 
 The cost is throughput: with the pauses, those calls take 0.7 s each. Nothing can interrupt a call while it blocks, and
 a `concurrency` that the application has set is never lowered.
@@ -80,6 +80,12 @@ class Starvation:
 
     def observe(self, usage: Usage, calls: int, now: float, *, is_throttled: bool) -> bool:
         """Record that one of `calls` concurrent calls has ended, and return whether the function starves the loop.
+
+        A call counts if it was busy for over 10 ms, and is the likely cause of the delay:
+
+        - A coroutine is the cause if the calls together block the loop for over half of the time. Its steps also take
+          long while other threads hold the interpreter lock, so it is excused if those threads used much CPU time.
+        - A thread is the cause if the loop learns late of its end, and the calls use a third of the process's CPU time.
 
         Args:
             is_throttled: the limit has fallen to one, so a thread that computes no longer shows in the loop's lag.

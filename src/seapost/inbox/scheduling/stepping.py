@@ -1,6 +1,8 @@
 """Awaits a coroutine one step at a time, where a step is the code from one suspension to the next.
 
-`Starvation` uses this to time each step, and `HandlerTransaction` to run each step with its own context variables.
+A plain `await` gives no control between those steps. `Starvation` uses this module to time each step, which shows how
+long a coroutine blocks the event loop. `HandlerTransaction` uses it to run each handler with context variables of its
+own, without starting an asyncio task for it.
 """
 
 from collections.abc import Callable, Coroutine, Generator, Iterable

@@ -1,6 +1,15 @@
 """The transaction of a batch handler: one call for all new events, then their receipts.
 
-An exception does not say which event caused it, so it always rolls back; `RunningTransaction` then halves the batch.
+A batch handler takes a list of events. `Scheduler` starts this transaction for it, and the base class does everything
+but the call (`transaction.py`). An exception does not say which event caused it, so it always rolls back.
+`RunningTransaction` then halves the batch, until the failing event is alone.
+
+A transaction of several events holds many locks, and could deadlock with another. So it runs with a `lock_timeout` of
+50 ms (`short_locks`), after which it fails and is split. But a handler might catch that error, for example around a
+savepoint, and go on without a write. Its event would then get a receipt although our timeout had cost it that write.
+
+So if a call took at least 50 ms and could have caught an error, the transaction is rolled back with `LockWaitHidden`.
+The handler's event class is noted in `hide_lock_waits`, and its later batches run without the short timeout.
 """
 
 from collections.abc import Sequence
@@ -31,6 +40,8 @@ class BatchTransaction(HandlerTransaction):
         self._batch = BatchMetadata(self._new)
         if positions:
             await self._handle(0)
+            # The handler appended an event without naming a tenant, and the batch has several to inherit from.
+            # It may have caught that error, but the batch must still be split.
             if self._batch.refusal is not None:
                 raise HandlerFailed(0) from self._batch.refusal
             if short_locks and self._may_have_caught_lock_timeout(0):

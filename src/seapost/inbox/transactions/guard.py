@@ -3,9 +3,16 @@
 A handler that committed by itself would store its writes without a receipt. One that changed a session parameter, such
 as the role or `search_path`, would affect the next event.
 
-The server refuses COMMIT between `begin` and `finish`, and refuses `finish` in any other transaction. Parameters that
-a handler changed are restored. The statement monitor sees most changes as they happen; one made inside a function or
-trigger is found by comparing values at the end.
+`HandlerTransaction` calls `begin` before its handlers, and `finish` or `commit` after them. The server refuses COMMIT
+between `begin` and `finish`, and refuses `finish` in any other transaction. Parameters that a handler changed are
+restored. Most changes are seen by the *statement monitor*, which reads the text of each statement that a handler sends
+(`database/statement_monitor.py`). One made inside a function or trigger is found by comparing values at the end.
+Setting the monitor's `discard` keeps the connection from being used again.
+
+For example, a handler runs `SET LOCAL statement_timeout = '1s'`. The monitor sees it, so no other handler follows in
+this transaction, and `restore` sets the value back before the receipt is written. Had a trigger changed it in a
+transaction of several events, later handlers might have run with it. `finish` would then raise `StateChanged`, and the
+events would run again, one to a transaction.
 """
 
 import math
@@ -37,7 +44,8 @@ class DatabaseTraits:
         parameters: compared before and after the handlers.
         has_subtransactions: a function has an EXCEPTION block, so any statement may open a subtransaction.
         hides_changes: a function or trigger changes a parameter, so values must be compared before each COMMIT.
-        hide_lock_waits: event classes whose batch handler could catch the short lock timeout, and so runs without it.
+        hide_lock_waits: event classes whose batch handler may have caught the error of `LOCK_TIMEOUT_MILLISECONDS`,
+            and skipped a write. Such a handler runs without that timeout from then on.
     """
 
     def __init__(self) -> None:
@@ -80,7 +88,10 @@ class Guard:
     async def begin(
         self, consumer: str, events: Sequence[tuple[UUID, bytes]], *, short_locks: bool = False
     ) -> tuple[dict[UUID, KnownReceipt], datetime]:
-        """Lock the events and block COMMIT; return the known receipts and the time that new ones will carry."""
+        """Lock the events and block COMMIT; return the known receipts and the time that new ones will carry.
+
+        With `short_locks`, a statement fails once it has waited `LOCK_TIMEOUT_MILLISECONDS` for a lock.
+        """
         await self._traits.refresh(self._connection)
         names = self._traits.parameters
         lock_timeout = _LOCK_TIMEOUT if short_locks else None

@@ -1,7 +1,15 @@
 """Fails a call whose writes through Django or SQLAlchemy would be repeated or lost.
 
-A write that commits apart from the receipt is refused before it is sent. One that is never committed shows when the
-function returns. The adapters observe the libraries, and report to the call's `WriteWatch`.
+A handler's writes happen once only if they commit with its receipt. A write that commits apart from the receipt is
+refused before it is sent. One that is never committed shows when the function returns.
+
+For example, a handler gets a psycopg connection, but calls Django's `Model.save()`. Django would commit that on its own
+connection, and a retry would repeat it, so the write raises. Or a task adds a row to an SQLAlchemy session, and closes
+it without a commit. The task then fails with `NotCommitted`, instead of succeeding with its row lost.
+
+The inbox surrounds each call with a `WriteWatch`. The *observers* are modules of `seapost.adapters` that hook into the
+two libraries. They find the watch with `current_watch`, and report writes, commits and rollbacks to it. A *projection*
+is an inbox that derives tables from events, and a *rebuild* applies its past events again.
 """
 
 import asyncio

@@ -1,10 +1,21 @@
 """One handler transaction: lock the events, run their handlers, write the receipts, commit (F32).
 
-Receipts are written last, and only for handlers that returned. The transaction ends early, leaving its other events
-unstarted, when time is up or a handler did more than read and write rows. A handler that raises before it has sent
-anything needs no rollback; any other failure rolls everything back.
+`Scheduler` chooses the events, and calls `run`. Receipts are written last, and only for handlers that returned. The
+transaction ends early, leaving its other events unstarted, when time is up or a handler did more than read and write
+rows. A handler that raises before it has sent anything needs no rollback; any other failure rolls everything back.
 
-The same coroutine serves every driver. Blocking drivers run it in a thread, where it never suspends.
+For example, a transaction has the events A, B, C and D. A has a receipt already, and is skipped. B's handler inserts a
+row. C's handler sets a session parameter, which D's handler must not see. So B and C commit with their receipts, and D
+waits for the next transaction.
+
+The same coroutine serves every driver. Blocking drivers run it in a thread, where it never suspends. It uses these:
+
+- The `Link` is the driver's connection, under whatever session or connection the handler is `handed` (`link.py`).
+- The `StatementMonitor` reads the statements that a handler sends. Its `scope` says whether they touched nothing, only
+  rows, or the state of the transaction or session (`database/statement_monitor.py`).
+- The `Guard` locks the events, writes the receipts, and keeps a handler from committing (`guard.py`).
+- The `WriteWatch` fails a handler whose writes would not commit with its receipt (`stray_writes.py`).
+- An event's `run` is set if other events of its ordering key came in the same request. None may overtake another.
 """
 
 import asyncio
@@ -67,7 +78,9 @@ class HandlerTransaction:
         durations: seconds that each handler took, by position.
         unshared_position: position of a handler that needs a transaction of its own, and `unshared_reason` why.
         callback_error: what a commit callback raised.
-        has_idle_lock: it tells `seapost status` that idle handlers exhaust the pool.
+        has_idle_lock: it takes an advisory lock, which tells `seapost status` that idle handlers exhaust the pool.
+        is_batch: one call handles all its events (`batch_transaction.py`).
+        is_round: its handlers build their own receipts (`deciding/transaction.py`).
     """
 
     is_batch = is_round = False
@@ -94,7 +107,7 @@ class HandlerTransaction:
         self._traits = traits
         self._seconds = seconds
         self._stop_at = deadline
-        self._is_full = self._is_finished = False
+        self._is_full = self._is_finished = False  # full: no further handler may start in it
         self._writers = 0
         self._is_traced = tracing.is_recording()
         self._monitor = StatementMonitor()
@@ -155,7 +168,7 @@ class HandlerTransaction:
         try:
             known, self.committed_at = await guard.begin(self._inbox.key, events, short_locks=short_locks)
         except DatabaseReadOnly:
-            self._monitor.discard = True  # the session would stay read-only after a write freeze
+            self._monitor.discard = True  # the session would stay read-only when the database takes writes again
             raise
         self.known = known
         if self.has_idle_lock and self.link is not None:
@@ -205,7 +218,11 @@ class HandlerTransaction:
         await guard.finish(self._inbox.key, receipts)
 
     def _may_have_caught_lock_timeout(self, position: int) -> bool:
-        """Whether the handler ran long enough to hit the short lock timeout, and could have hidden that error."""
+        """Whether the handler ran long enough to hit the short lock timeout, and could have hidden that error.
+
+        A transaction of several events waits only 50 ms for a lock, to avoid deadlocks. A handler that catches that
+        error may skip a write that it would otherwise have made, so its transaction must not commit.
+        """
         monitor = self._monitor
         can_catch = monitor.may_hide_errors or (self._traits.has_subtransactions and monitor.scope is not _UNUSED)
         return can_catch and self.durations[position] * 1000 >= LOCK_TIMEOUT_MILLISECONDS
@@ -297,7 +314,10 @@ def span(inbox: Inbox, item: Accepted) -> AbstractContextManager[object]:
 
 
 def call_outside(inbox: Inbox, handler: Handler, item: Accepted, caller: Caller) -> object:
-    """Call a synchronous effect or `prepare` function in this thread, without a transaction."""
+    """Call a synchronous effect, or the `prepare` function that precedes a handler, in this thread.
+
+    No transaction is open. `caller` holds the call's deadline, and the code inside finds it in `CALLER`.
+    """
     caller.thread, adapter = get_ident(), inbox.transactions
     CALLER.set(caller)
     with adapter.outside() if isinstance(adapter, Transactions) else tracing.NOTHING:
