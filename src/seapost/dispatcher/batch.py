@@ -1,7 +1,11 @@
-"""The deliveries of one claim, and a local estimate of when their leases expire.
+"""The deliveries that one claim has leased, and a local estimate of when their leases expire.
 
-The database decides who holds a lease. The estimate only keeps this process from starting a request too late (F14);
-after a long pause it has expired, and the fencing token rejects any late write.
+`claim.py` makes a `ClaimedBatch`, and `request.py` sends it, while `renew.py` extends its leases. A `Claim` is one
+leased delivery. Its `fence` has the event's ID and the lease's *fencing token*, which every write must present.
+
+The database decides who holds a lease. The estimate only keeps this process from starting a request too late (F14). For
+example, with a lease of 60 s, no request starts in the last 6 s. If the process freezes and another worker takes the
+delivery over, the token has changed, so the database rejects this process's late write.
 """
 
 import asyncio
@@ -32,7 +36,9 @@ class ClaimedBatch:
         sent_at: monotonic time just before the claim was sent.
         lease_seconds: duration of the lease.
         renew_at: when the next renewal is due.
-        epoch: what `Breaker.begin` returned for this batch; the breaker uses it to ignore outdated results.
+        suspects: the last attempt of each delivery got no answer, so one of them may have crashed the consumer.
+        epoch: the state of the circuit breaker (`breaker.py`) at the claim. It ignores the result if that has changed.
+        lost: events whose leases a renewal has found to be gone.
         settled: events whose outcomes are stored before the request ends.
         is_settling: its last request has ended, and the remaining outcomes are being stored.
         changed: set when the request has outcomes to store, ends or is cancelled.
@@ -45,7 +51,7 @@ class ClaimedBatch:
     suspects: bool = False
     epoch: int = 0
     traceparent: str | None = None  # of the claim span
-    probing: bool = False  # the circuit breaker is not closed
+    probing: bool = False  # it tests whether a consumer that was down is back
     is_partial: bool = False  # nothing else was due
     expires_at: float = field(init=False)
     renew_at: float = field(init=False)
@@ -63,7 +69,7 @@ class ClaimedBatch:
 
     @property
     def has_tenant_limit(self) -> bool:
-        """Whether its leases count against `tenant_concurrency`."""
+        """Whether its leases count against `tenant_concurrency`, the most that one tenant may have at once."""
         return self.claims[0].tenant is not None
 
     def may_send(self, now: float) -> bool:

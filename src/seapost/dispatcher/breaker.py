@@ -9,6 +9,13 @@ with a delivery that has not failed yet. If one succeeds, the consumer is up and
 
 The *epoch* counts how often the breaker has opened or closed. A request remembers the epoch in which it began, and its
 result is ignored if that has changed since. An early probe carries the epoch's complement, which is negative.
+
+The destination's loop (`loop.py`) asks `allowance` before each claim, and reports how each request ended. With the
+default settings, 5 failed requests stop the claims for 10 to 15 s, and after a good probe the batches have 2, 4, 8 and
+so on deliveries.
+
+Apart from all this, an endpoint can ask for a pause of its own, with `Retry-After`. `pause`, `is_paused` and
+`ignore_pause` concern that one; only `end_pause` concerns the open breaker's.
 """
 
 import math
@@ -47,7 +54,7 @@ class Breaker:
             do not probe at the same time.
         batch_size: full batch.
         clock: monotonic seconds.
-        probes_early: says, when it opens, whether it still allows early probes.
+        probes_early: says, when it opens, whether it still allows early probes. The default, `bool`, says no.
         on_answer: called when a probe ends while the claiming loop is waiting for it.
     """
 

@@ -1,4 +1,8 @@
-"""The state that all loops of one dispatcher share."""
+"""The state that all loops of one dispatcher share.
+
+`dispatcher.py` builds one `Context`, and gives it to the loop of each destination and to those that renew leases,
+recover expired ones and poll. They borrow their database connections through it.
+"""
 
 import random
 import secrets
@@ -18,7 +22,9 @@ from seapost.dispatcher.tally import Tally
 from seapost.model.delivery_set import Member
 from seapost.telemetry.metrics import PROCESS, Metrics
 
-PROCESS_BYTES_MAX: Final = 16 * 2**20  # in equal shares for all slots, so that no destination waits for another
+# The bytes of events that a process may have claimed. Each concurrent batch of each destination gets an equal share, up
+# to `CLAIM_BYTES_MAX`, so that no destination waits for another.
+PROCESS_BYTES_MAX: Final = 16 * 2**20
 CLAIM_BYTES_MAX: Final = 4 * 2**20
 
 
@@ -33,10 +39,15 @@ class Context:
 
     Attributes:
         owner: recorded in each attempt, for diagnosis only.
-        members: frozen delivery set members by their short name, shared by all destinations.
+        receipts: the types of receipt that consumers may answer with.
+        stopping: how far a graceful stop has got.
+        members: a cache of routes by `member_id`. A route is an event type and version with its destination, and
+            never changes once it is stored.
         in_use: connections that a statement is using now.
         clock: local monotonic seconds, for durations only.
-        claim_bytes_max: envelope bytes of one claim.
+        claim_bytes_max: the most bytes of events that one claim may lease.
+        readiness: whether the latest statements have worked, for the readiness probe.
+        tallies: each destination's counts of attempts, until `heartbeat.py` reports them.
     """
 
     pool: Pool

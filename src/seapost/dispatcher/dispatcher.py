@@ -1,9 +1,19 @@
 """Starts, monitors and stops the loops of one dispatcher process.
 
+A worker runs one `Dispatcher`, which starts these as asyncio tasks:
+
+- for each destination, a loop that claims, sends and settles its deliveries (`loop.py`);
+- one each to renew this process's leases (`renew.py`), to requeue expired ones (`recover.py`), to poll for idle
+  destinations (`poll.py`), and to report to `seapost status` (`heartbeat.py`);
+- a listener for the notifications of new events, which wakes, or *nudges*, a destination's loop (`wake.py`).
+
 Each loop handles its own errors, so one destination never stops another. While the database is unavailable, all retry
 with jittered backoff. `stop` ends claiming and waits `drain_seconds` for running requests; then, or at a second `stop`,
 they are cancelled and their leases released (F16). If the process is killed, any dispatcher recovers its leases when
 they expire.
+
+A *delivery set* is a stored version of all routes from event types to destinations. One is active, and the settings can
+demand a certain one at startup.
 """
 
 import asyncio
@@ -200,6 +210,7 @@ class Dispatcher:
             enforcer.cancel()
 
     async def _enforce(self, tasks: list[asyncio.Task[None]]) -> None:
+        """Cancel the destinations' loops if they have not released their leases in time after the drain period."""
         await self._stopping.hurried.wait()
         await asyncio.sleep(self._context.settings.give_back_seconds)
         self._was_forced = True
@@ -208,6 +219,7 @@ class Dispatcher:
             task.cancel()
 
     def _hurry(self) -> None:
+        """End the drain period, in which running requests may finish, and cancel those that have not."""
         if not self._stopping.hurried.is_set():
             self._stopping.hurry()
             for batch in self._renewer.batches:
@@ -239,7 +251,7 @@ class Dispatcher:
             _LOG.warning(LogEvent.LISTENER_LOST, reason=reason)
 
     def _listening(self) -> None:
-        """Sweep every destination, because earlier notifications were lost (F72)."""
+        """Make every destination scan its whole queue, because notifications were lost without a listener (F72)."""
         _LOG.info(LogEvent.LISTENER_CONNECTED, owner=self.owner)
         for loop in self._loops.values():
             loop.sweep()

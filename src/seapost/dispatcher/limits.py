@@ -6,6 +6,9 @@ from those two, so it can block a job without reading its arguments.
 
 A deployment may have changed the key or the number since. So after a claim, the worker sends its own to
 `limit_confirm_v1`, which corrects the stored ones and releases the jobs that are then over their limit.
+
+`claim.py` passes every claim of a task queue through `LimitCheck.allowed`. A `Claim` is one leased job, its `envelope`
+is the job's stored JSON, and its `Fence` identifies the lease. An empty key means that the task has no limit.
 """
 
 import asyncio
@@ -65,7 +68,8 @@ class LimitCheck:
     def _allows(self, loop: asyncio.AbstractEventLoop, claim: Claim) -> bool:
         """Make the postponed check. It runs on the job's thread, and asks the database through the event loop.
 
-        A refused job is not released here but with its outcome, which also removes its start record.
+        A refused job is not released here, but when its outcome is stored. If the job has only one attempt, that also
+        takes back the record that it has started (`starts.py`).
         """
         key = self._limits.key_of(claim.envelope)
         if key is None or not self._needs_check(claim, key):

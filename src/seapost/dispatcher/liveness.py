@@ -1,6 +1,9 @@
 """Heartbeats of a process's loops, for the liveness probe.
 
 Each loop states when its next heartbeat is due, on the monotonic clock. A loop that hangs or has died becomes overdue.
+
+For example, a loop calls `expect(60)` before a statement that may take a minute. If it has not called again after 75 s,
+`/livez` fails, so that the process is restarted. `Dispatcher.progress` collects the statuses.
 """
 
 import math

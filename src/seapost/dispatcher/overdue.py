@@ -2,6 +2,9 @@
 
 Python cannot stop a thread, so a synchronous function may run on after its timeout. The consumer then answers that the
 function still runs, and adds the file and line that it has reached.
+
+`loop.py` repeats a request for as long as its functions run, and calls `note_overdue` with these answers. If all of
+them are overdue, they may never end, so the loop stops counting them against the destination's capacity.
 """
 
 import re

@@ -1,8 +1,14 @@
 """Finds due deliveries that no notification has announced, such as retries and delayed jobs (F72).
 
-One query polls for all idle destinations of the process, so more destinations cost no more transactions. That query
-only reads, and would not notice a missing privilege to claim. So every tenth poll also makes one idle destination
-claim, each in turn. A second loop lets the idle destinations take turns at checking their consumers' receipts.
+A destination is *idle* when its loop (`loop.py`) has found nothing and sleeps until it is woken. One query polls for
+all idle destinations of the process, by default twice a second, so more destinations cost no more transactions. One
+that has work is told to *sweep*, which is to claim from the very start of its queue.
+
+That query only reads, and would not notice a missing privilege to claim. So every tenth poll also *nudges* one idle
+destination, each in turn, which makes it claim as usual.
+
+A second loop lets the idle destinations take turns at asking whether their consumers still have their latest receipts.
+A consumer that was restored from a backup has lost them (`receipt_check.py`).
 """
 
 import asyncio
@@ -39,7 +45,8 @@ class Poller:
         context = self._context
         every_seconds, seconds = context.settings.poll_seconds[-1], 0.0
         for number in count(1):
-            pause = max(every_seconds, pause_after(seconds))  # under an old snapshot, it reads dead index entries
+            # A slow poll is repeated less often. It is slow while an old snapshot keeps vacuum from cleaning the index.
+            pause = max(every_seconds, pause_after(seconds))
             self.heartbeat.expect(pause + context.settings.database_seconds_max)
             await asyncio.sleep(pause * context.rng.uniform(1.0 - POLL_JITTER, 1.0))
             idle = [name for name, loop in self._destinations.items() if loop.is_idle]

@@ -1,4 +1,8 @@
-"""The rate limit of one destination in this process: a token bucket with bursts of at most one second."""
+"""The rate limit of one destination in this process: a token bucket with bursts of at most one second.
+
+The destination's loop (`loop.py`) claims no more deliveries than are `available`, and `take`s those that it got. At 10
+a second, it may claim 10 at once after a quiet second, and then one every 0.1 s.
+"""
 
 from collections.abc import Callable
 

@@ -1,4 +1,8 @@
-"""Tells from a dispatcher's own database statements whether it is ready."""
+"""Tells from a dispatcher's own database statements whether it is ready.
+
+The loops that claim, settle, poll and recover run their statements inside `watching`, under a name such as "claim
+mail". The process's readiness probe reports the `obstacles`, such as "claim mail: no answer" after 5 s of silence.
+"""
 
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
@@ -6,7 +10,7 @@ from typing import Final
 
 STALLED_SECONDS: Final = 5.0
 FAILURE_SECONDS: Final = 15.0
-"""How long a failure counts when its operation is not repeated; longer than a backoff and a stall together."""
+"""How long a failure counts when its operation is not repeated; long enough for a retry to fail or hang too."""
 
 
 class DatabaseReadiness:

@@ -8,6 +8,13 @@ includes the receipt of the previous check.
 An ordered destination must not apply later events on top of lost ones, so its request waits for the check. An unordered
 destination is checked after the request. Its new acknowledgements would replace the receipts that the check asks for,
 so they wait for it, but only briefly.
+
+A destination is *ordered* if the events of each entity must reach it in sequence. `link.py` calls the checker around
+each request, `loop.py` before it stores acknowledgements, and `poll.py` while nothing is due.
+
+For example, the consumer has acknowledged event 100, and is then restored to a backup that ends at 90. The check reads
+the stored receipt of 100, and the transport's `lookup` says that the consumer does not have it. The loss is stored and
+logged, and an operator sends the lost events again with `seapost destination reconcile`.
 """
 
 import asyncio
@@ -39,6 +46,7 @@ EARLIER_AGE_MAX: Final = timedelta(hours=1)
 """An older receipt of the previous check may have expired."""
 
 HELD: Final = Retryable(ErrorCode.DEFERRED, "receipts_lost", failure=Failure(Blame.CONSUMER))
+"""The outcome of a delivery that is not sent, because its consumer has lost earlier events."""
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
@@ -117,6 +125,7 @@ class ReceiptChecker:
         return obstacle
 
     async def _find_loss(self, deadline: float, *, is_idle: bool) -> Retryable | None:
+        """Ask the consumer for its latest receipts. Return `HELD` if one is lost, or a retry if it did not answer."""
         async with self._context.session() as connection:
             latest = await store.latest_receipts(connection, self._destination, self._context.members)
         if not latest:
@@ -133,11 +142,13 @@ class ReceiptChecker:
         for receipt in latest:
             found = await self._ask(receipt, deadline)
             if isinstance(found, Retryable):
-                # Only the lookup was sent, so the delivery is not in doubt, also in an archive.
+                # The lookup failed, and its reference may say "sent, so it may have taken effect". The deliveries get
+                # this outcome but were not sent, so remove that. An archive would keep only the reference.
                 reference = found.reference and found.reference.replace(f"{SENT}-", "-")
                 if is_in_doubt(Retryable(UNANSWERED.code, reference)):
                     reference = UNANSWERED.reference
                 return replace(UNANSWERED, reference=reference, failure=Failure(found.failure.blame))
+            # The answer is True or False, or None from a consumer that does not support the question.
             if found is None and not is_idle and not self._has_warned:
                 self._has_warned = True
                 reason = "the consumer does not answer receipt reads, so a restore of its database is not detected"

@@ -1,5 +1,9 @@
 """Returns expired leases to the queue (CLM-07, AMB-25, F15).
 
+A lease expires when its worker has died or hangs, and so no longer renews it. The delivery is then due again, by
+default at once. From its second such loss in a row it may be what kills its workers, so it first waits for a random
+backoff. That comes from its destination's settings alone, not from its task's.
+
 Only SQL functions compare a lease with a clock, and they use the database's (AMB-06). Every dispatcher recovers for all
 destinations, in bounded transactions that repeat while they are full. Errors are logged and retried.
 

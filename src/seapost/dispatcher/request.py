@@ -1,15 +1,22 @@
 """One request: sends a batch to its consumer, and finds one outcome for each claim.
 
-A request starts only if enough of the lease is left. It leaves out deliveries that have used up their attempts, or
-whose envelope does not match its digest. It keeps no database connection while it waits for the consumer (F81).
+The destination's loop (`loop.py`) makes a `ConsumerRequest` for each batch. A request starts only if enough of the
+lease is left. It leaves out deliveries that have used up their attempts, or whose stored JSON (`envelope`) does not
+match its digest. It keeps no database connection while it waits for the consumer (F81).
 
-Most requests send once. A request has further *rounds* if it carries several events of one ordering key (`runs.py`), or
-if the consumer asks for more information (`supplies.py`). A quick request returns all outcomes at its end. During a
-slow one the consumer sends progress reports, and from the first report on, outcomes are stored as they arrive, so that
-quick events do not wait for slow ones (DLV-21).
+Most requests send once. A request has further *rounds* if the consumer asks for more information (`supplies.py`), or if
+it carries a *run*: several events about one entity, each of which is sent only after the one before has succeeded
+(`runs.py`). A *serial queue* (`is_serial`) is stricter: its consumer, a projection, applies all events one at a time.
+In both, an event behind one that did not finish is `SKIPPED`, and returns to the queue untried.
 
-After an exception or a timeout, no delivery has an outcome of its own, so all become suspects. A request is cancelled
-when all its leases are lost, or when a shutdown's drain period ends.
+A quick request returns all outcomes at its end. During a slow one the consumer sends progress reports, and from the
+first report on, outcomes are stored as they arrive (DLV-21). For example, of ten jobs, nine end at once and one takes a
+minute. The nine are acknowledged at the first report. When the request's 30 s are over, the tenth gets a retry that
+says "still running" (`Want.TIME`), and the loop *repeats* the request for it, within the same attempt.
+
+After an exception or a timeout, no delivery has an outcome of its own, so all get the same retry, flagged as
+unanswered. Any of them may have crashed the consumer, so `claim.py` then retries them in smaller batches. A request is
+cancelled when all its leases are lost, or when a shutdown has waited `drain_seconds` for it.
 """
 
 import asyncio
@@ -85,7 +92,7 @@ class ConsumerRequest:
         """Make the request, and return the outcomes that were not passed to `store`."""
         batch, is_stopping = self.batch, self._context.stopping.requested.is_set()
         if not self.is_repeat and (is_stopping or not batch.may_send(self.started_at)):
-            # Release the batch. If another dispatcher already holds it, the fencing token rejects the release (F14).
+            # Release the batch. If another dispatcher has leased it meanwhile, the database ignores this (F14).
             self.outcomes = [(claim, policy.RELEASED) for claim in self.claims]
         elif claims := self._sendable():
             task = await self._watch(claims)
@@ -118,7 +125,9 @@ class ConsumerRequest:
         return claims
 
     def _refuse(self, claim: Claim) -> NonRetryable | None:
-        if claim.start is None and policy.exhausted(self._settings, claim):  # a started one may have its receipt
+        # A claim with `start` has a single attempt, which is counted before its function starts (`starts.py`). It may
+        # have succeeded nonetheless, so it is sent: the inbox then only looks for its receipt.
+        if claim.start is None and policy.exhausted(self._settings, claim):
             return NonRetryable(ErrorCode.POLICY_MAX_ATTEMPTS)
         if not hmac.compare_digest(sha256(claim.envelope).digest(), claim.event_digest):
             return NonRetryable(ErrorCode.ENVELOPE_INVARIANT_BROKEN)
@@ -157,6 +166,8 @@ class ConsumerRequest:
     async def _send(self, claims: list[Claim]) -> None:
         """Send rounds until every run has ended, the request turns slow or the consumer is in trouble."""
         if claims[0].member.is_serial:
+            # Tell the projection which earlier events it will never get, so that it does not wait for them. If that
+            # list is too long for one request, fewer claims come back.
             given, claims = claims, await with_unrouted(self._context, claims)
             self._known.update((one.fence.event_id, SKIPPED) for one in given[len(claims) :])
         timeout, rest = self._settings.timeout_seconds, claims
@@ -195,7 +206,9 @@ class ConsumerRequest:
             self._known.pop(claim.fence.event_id, None)
         if is_supplied:  # the other outcomes do not wait, because these events may be slow
             self._report(Progress({}, ()))
-        if self.is_repeat:  # only from the second attempt on does a consumer ask whether another process has the event
+        # A consumer checks whether another process is running an event only from the second attempt on. A repeat may
+        # reach another process, so it poses as a later attempt.
+        if self.is_repeat:
             claims = [replace(claim, attempt_number=claim.attempt_number + 1) for claim in claims]
         seconds = self._settings.timeout_seconds - self.seconds
         answers = await self._link.send(claims, seconds, self._report if self._store else None)
@@ -229,10 +242,12 @@ class ConsumerRequest:
         return replace(retry, counted=False) if failure.wants in SUPPLIES else retry
 
     def _report(self, progress: Progress) -> None:
-        """Take a progress report: queue the known outcomes for storing, which releases the unsent events of runs.
+        """Take a progress report, and queue the known outcomes for storing.
+
+        These include `SKIPPED` for the unsent events of runs, which so return to the queue.
 
         A failure of the whole consumer or of the network is stored only when the request ends. Until then the request
-        keeps its slot, so that a consumer in trouble gets no additional requests.
+        counts against the limit of concurrent ones (`slots.py`), so that a consumer in trouble gets no more.
         """
         if self._is_over or self._store is None:
             return
@@ -258,6 +273,7 @@ class ConsumerRequest:
             self._context.stopping.abandoned += sum(one.fence.event_id not in self.batch.settled for one in claims)
             return [policy.ABANDONED] * len(claims)
         code = ErrorCode.TIMEOUT if error is None else ErrorCode.DEPENDENCY_UNAVAILABLE
+        # The label begins the attempt's reference. This one says that this process failed, perhaps after sending.
         label, blame = STALLED + SENT, Blame.DISPATCHER
         if isinstance(error, InvalidAnswers):
             code, label, blame, error = ErrorCode.ACK_INVALID, "", Blame.CONSUMER, None
@@ -276,6 +292,7 @@ class ConsumerRequest:
 
 
 def _was_tried(outcome: Outcome) -> bool:
+    """Whether the event has a result: it was not skipped, is not still running, and did not find the consumer busy."""
     return want_of(outcome) not in {Want.TURN, Want.TIME} and not found_no_slot(outcome)
 
 
@@ -289,4 +306,5 @@ def _has_gone(retry: Retryable) -> bool:
 
 
 def _is_general(outcome: Outcome) -> bool:
+    """Whether the consumer as a whole, the network or this process has failed, and not the event."""
     return isinstance(outcome, Retryable) and outcome.failure.is_general

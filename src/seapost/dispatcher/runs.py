@@ -1,5 +1,8 @@
 """Delivers *runs*: consecutive events of one ordering key that were leased together (KEY-08).
 
+An *ordering key* names the entity, such as one order, whose events must arrive in sequence; their *revisions* number
+them. `request.py` sends a batch to its consumer in one or more *rounds*, and uses the functions here to choose each.
+
 Events of one key must be applied in order. Claiming each only after the previous one is acknowledged would cost two
 statements per event, so a claim may lease several, such as revisions 1 to 5 of one order. They are still sent in order:
 each round of a request carries the next event of every run whose previous event has a valid receipt. If revision 3
@@ -71,6 +74,8 @@ def in_order(sent: Sequence[Claim], answers: Mapping[UUID, Outcome]) -> Iterator
         if (answer := answers.get(event_id)) is None or run in unanswered:
             unanswered.add(run or event_id)
             continue
+        # An event without an answer keeps that outcome, since it may have crashed the consumer. Any other behind a
+        # failure is `SKIPPED`, or `UNFINISHED` if it may have taken effect.
         if not isinstance(answer, Acknowledged):
             may_have_crashed = isinstance(answer, Retryable) and not answer.answered
             if run is not None and not may_have_crashed and (run in failed or answer == NOT_SENT):

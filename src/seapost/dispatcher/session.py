@@ -1,5 +1,8 @@
 """Borrows a connection for one statement, and classifies database errors by SQLSTATE (F18, F81).
 
+The dispatcher's loops borrow through `Context.session`. They retry a statement whose error `is_transient`, and wait
+`backoff_seconds` after a failure.
+
 At shutdown, connections to an unresponsive server are closed before their tasks are cancelled. psycopg would otherwise
 send a cancel request for each statement and wait ten seconds for it (F16).
 """

@@ -5,15 +5,16 @@ long as its slowest event, so with a simple limit a few long jobs would stop the
 
 The rule: a destination has `lanes` *slots*, 4 by default, and a batch takes one from its claim until it is settled. A
 request gives up its slot early once all its events have started or finished, because it then only waits for slow
-functions. A request whose events still wait for the consumer keeps its slot, unless a tenant's limit or a full window
-(`demand.py`) already bounds such requests. If the user has set `lanes`, it is a strict limit, and only a request whose
-functions have outlasted their timeout gives up its slot.
+functions. A request whose events still wait for the consumer keeps its slot, unless something else already stops
+further claims: a limit on each tenant's deliveries, or `demand.py`'s on those of an event type. If the user has set
+`lanes`, it is a strict limit, and only an *overdue* request, whose functions have outlasted their timeout, gives up its
+slot. The destination's loop (`loop.py`) judges all this, and calls `offer`.
 
 An example: four batches each contain one export of ten minutes. With a simple limit of 4, nothing more would be claimed
 for ten minutes. Here the consumer reports that the exports have started, the four requests give up their slots, and the
 loop claims on while they stay open.
 
-The cost: there can be more open requests than `lanes`, and each keeps its envelopes in memory and may have a socket. So
+The cost: there can be more open requests than `lanes`, and each keeps its events in memory and may have a socket. So
 at most 500 run without a slot, and together they keep no more bytes than the slots could: 16 MiB for a process with one
 destination and default settings. Beyond either bound, a slow request keeps its slot.
 """
@@ -35,8 +36,8 @@ class RequestSlots:
     """The slots of one destination, and the slow requests that have given theirs up.
 
     Attributes:
-        heartbeats: one for each batch that is not settled. Its key is the batch's number, the lowest that was unused
-            when it was claimed.
+        heartbeats: one for each batch that is not settled, by which the liveness probe sees that it hangs. Its key is
+            the batch's number, the lowest that was unused when it was claimed.
     """
 
     def __init__(self, context: Context, settings: ResolvedSettings) -> None:

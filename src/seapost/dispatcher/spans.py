@@ -1,4 +1,10 @@
-"""The `claim`, `deliver` and `settle` spans: one trace per batch, linked to the producer of each event."""
+"""The `claim`, `deliver` and `settle` spans: one trace per batch, linked to the producer of each event.
+
+These are OpenTelemetry spans. The destination's loop (`loop.py`) awaits each of its three steps through the function of
+that name. `claim` leaves its span's ID in the batch as `traceparent`, which makes it the parent of the other two;
+without tracing that is None, and they only await. Each event's stored JSON (`envelope`) has the ID of the span in which
+it was appended, and the links point there.
+"""
 
 from __future__ import annotations
 

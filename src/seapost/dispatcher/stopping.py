@@ -1,4 +1,9 @@
-"""The stages of a dispatcher's graceful stop."""
+"""The stages of a dispatcher's graceful stop.
+
+`Dispatcher.stop` advances them, and every loop reads them through its `Context`. With the default settings, a stop lets
+running requests finish for 28 s, which is the *drain period*. It then cancels the rest, and has 5 s to return their
+deliveries to the queue. A second `stop` ends the drain period at once.
+"""
 
 import asyncio
 import math
@@ -26,9 +31,10 @@ class Stopping:
 
     @property
     def holds_leases(self) -> bool:
-        """Whether to keep the leases of running functions, which count towards their tenants' limits.
+        """Whether to keep the lease of a function that still runs after its request has ended.
 
-        A stop keeps them only while it waits for a function in this process. It does not wait for a remote one.
+        While it is leased, the delivery counts towards its tenant's concurrency limit. A stop keeps such leases only
+        while it waits for a function in this process. It does not wait for a remote one.
         """
         return not self.requested.is_set() or (self.is_busy() and not self.hurried.is_set())
 

@@ -1,12 +1,16 @@
 """Looks up the information that a consumer needs before it can apply an event, so that the event can be sent again.
 
-A consumer can ask for two things in its answer:
+`request.py` calls the functions in `SUPPLIES` when a consumer's answer asks for one of two things:
 
-- The definition of the delivery set, if it does not know the set under which the event was routed (REF-11).
-- The *unrouted revisions* of an aggregate (OPS-11). A projection that has applied revision 3 and receives 5 waits for
-  4. If 4 has a type that is not routed to the projection, it will never come, and the projection must be told so.
+- The definition of the *delivery set*, a stored version of all routes (REF-11). A consumer checks each event's route,
+  its `member`, and asks if it does not know the version under which the event was routed.
+- The *unrouted revisions* of an aggregate (OPS-11). An *aggregate* is the entity that an event is about, and its events
+  are numbered as *revisions*. A *projection* derives tables from them, in that order. If it has applied revision 3 and
+  receives 5, it waits for 4. If 4 has a type that is not routed to the projection, it will never come, and the
+  projection must be told so.
 
-Neither is sent unasked, except that a projection with a serial queue always gets its unrouted revisions.
+Neither is sent unasked, except to a projection with a *serial queue*, which applies all its events one at a time. That
+always gets its unrouted revisions.
 """
 
 from collections.abc import Sequence
@@ -67,6 +71,7 @@ async def with_unrouted(context: Context, claims: list[Claim]) -> list[Claim]:
     assert target is not None  # noqa: S101 - only a projection has a serial queue
     async with context.session() as connection:
         found = await projections.unrouted_before(connection, target=target, event_ids=event_ids, limit=REVISIONS_MAX)
+    # `found` is by position in `claims`. If it was cut off, its last entry may be incomplete, so stop before that.
     if sum(map(len, found.values())) >= REVISIONS_MAX:
         claims = claims[: max(1, *found)]
     return [replace(one, revisions=tuple(found[at])) if at in found else one for at, one in enumerate(claims)]

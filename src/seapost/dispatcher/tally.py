@@ -1,4 +1,9 @@
-"""Counts the attempts that a dispatcher reports with its heartbeat."""
+"""Counts the attempts that a dispatcher reports with its heartbeat.
+
+`settle.py` adds to a destination's `Tally` whenever it has stored outcomes. Every few seconds `heartbeat.py` takes the
+tally away and writes it to the database, for `seapost status` and the console. The sample has the IDs of at most 100
+events, evenly spread: of 400 acknowledgements, every fourth.
+"""
 
 from collections.abc import Sequence
 from typing import Final

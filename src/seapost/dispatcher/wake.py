@@ -1,5 +1,8 @@
 """Lets a destination's loop sleep while nothing is due, and wakes it when an event is appended (F72).
 
+The loop (`loop.py`) calls `rest` after an empty claim, and `claimed` after any other. To *nudge* is to end its wait, as
+the listener does at a notification.
+
 NOTIFY takes a server-wide lock at commit, which slows concurrent producers. So an append notifies only while a
 dispatcher has *declared* that it sleeps, by taking an advisory lock on its LISTEN connection. Each append tests that
 lock. A busy dispatcher withdraws its declaration, because it will claim again anyway.
@@ -72,7 +75,10 @@ class Wake:
         self._nudged.set()
 
     def restart(self) -> None:
-        """Nudge, and repeat the short waits if that claim is empty: another claim may hold the tenant for a moment."""
+        """Nudge, and go through the short waits again if the next claim is empty.
+
+        That claim may miss a due delivery, because another claim has its tenant locked for a moment.
+        """
         self._stage = 0
         self.nudge()
 
@@ -95,7 +101,8 @@ class Wake:
     async def claimed(self, *, slots_left: bool, is_partial: bool = False) -> None:
         """Record a successful claim. If it has emptied the queue and appends still notify, rest as after an empty one.
 
-        Withdraw the declaration if no slot is free, or after two such claims in a row.
+        The dispatcher is busy, and withdraws its declaration, after two claims without a rest between them, or if it
+        may start no further batch (`slots_left`). `is_partial` says that the claim took everything that was due.
         """
         is_busy, self._rested = not self._rested or not slots_left, False
         if is_partial and not is_busy and self._listener is not None and self._listener.connected:

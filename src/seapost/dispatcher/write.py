@@ -1,5 +1,8 @@
 """Runs one statement that stores outcomes, and handles its database errors.
 
+`settle.py` passes a list of acknowledgements, retries or quarantines, with the function that stores them. The database
+refuses an item as *stale* if its lease has ended, and an acknowledgement as *invalid* if its receipt does not match.
+
 A transient error is retried until the lease is estimated to expire, or for one lease period after an outage (DLV-28).
 That is safe: if the first try had committed, the lease is gone, so the second is reported as stale and changes nothing.
 If the database rejects a statement for its content, the items are halved until the offending one is found, so that the
@@ -34,7 +37,7 @@ type StoreFunction[ItemT] = Callable[[Connection, Sequence[ItemT]], Awaitable[li
 
 @dataclass(slots=True)
 class Settled:
-    """Numbers of deliveries. `invalid` ones were retried; `stale` and `abandoned` ones were not written."""
+    """How many deliveries ended in each way. `invalid` ones were retried; `stale` and `abandoned` ones not written."""
 
     acknowledged: int = 0
     retried: int = 0
@@ -97,6 +100,7 @@ class OutcomeWriter:
             except Exception as error:
                 failures += 1
                 pause = backoff_seconds(failures, self._context.rng)
+                # No expired lease is recovered just after an outage (`recover.py`), so the write can still succeed.
                 is_after_outage = self._context.pool.outage.is_within(self._batch.lease_seconds)
                 until = min(math.inf if is_after_outage else self._batch.expires_at, self._context.stopping.deadline)
                 if not is_transient(error) or self._context.clock() + pause >= until:
