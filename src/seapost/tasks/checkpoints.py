@@ -1,4 +1,10 @@
-"""What a step may store as its checkpoint (TSK-10)."""
+"""Checks and encodes the checkpoint of a resumable task (TSK-10).
+
+Such a task commits its work in steps, and each step stores a checkpoint that says how far it has got
+(`tasks/steps.py`). After an interruption, `resume` returns it. That must be the value that the task gave, or the task
+would fail only after a rare crash. So `{7: "done"}` is refused at once, because JSON would turn it into
+`{"7": "done"}`. `StepRefused` fails the job without a retry.
+"""
 
 import json
 from typing import Final, cast

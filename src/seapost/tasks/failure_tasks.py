@@ -1,6 +1,11 @@
 """Checks and builds the job of a failure task (`on_failure`), for a `Queue` and for Django (TSK-06).
 
-When a job fails permanently, a job of its failure task is enqueued with the arguments that both tasks have.
+When a job fails permanently, a job of its failure task is enqueued with the arguments that both tasks have. For
+example, if `charge(order_id, amount)` has `on_failure=alert`, then `alert(order_id)` gets the failed job's `order_id`.
+
+`require_among` checks the two signatures when the task is declared. `failure_job_from` returns the function that the
+dispatcher calls when it settles the failed job (`dispatcher/settle.py`). The dispatcher knows a job only as its
+envelope, the stored JSON of its event, so that function takes and returns one.
 """
 
 from collections.abc import Callable, Mapping
@@ -32,7 +37,7 @@ def require_among(failure_task: str, taken: Mapping[str, Parameter], task: str, 
 def failure_job_from(build: Callable[[Envelope, int], Event], priority: int | None) -> Callable[[bytes], bytes]:
     """Return a `TaskPolicy.failure_job`, which makes the failure job's envelope from that of the failed job.
 
-    The failed job's ID becomes the new one's `causation_id`.
+    The new job keeps the failed one's tenant and request ID, and names it as its cause, in `causation_id`.
 
     Args:
         build: makes the failure job's event from the failed job and a priority.

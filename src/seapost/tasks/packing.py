@@ -1,8 +1,10 @@
 """Packs a task's arguments, so that storing them as canonical JSON does not change them.
 
-Canonical JSON sorts keys, turns 1.0 into 1, and refuses a 64-bit integer. So such a value is stored as text under
-`$json`, and a dictionary's order under `$order`. For example, `{"b": 1.0, "a": 2}` is packed as `{"b": {"$json":
-"1.0"}, "a": 2, "$order": ["b", "a"]}`.
+Every event is stored as an envelope, a document in canonical JSON, so that equal events have equal bytes
+(`contracts/canonical.py`). That form sorts keys, turns 1.0 into 1, and refuses a 64-bit integer. So such a value is
+stored as text under `$json`, and a dictionary's order under `$order`.
+
+For example, `{"b": 1.0, "a": 2}` is packed as `{"b": {"$json": "1.0"}, "a": 2, "$order": ["b", "a"]}`.
 """
 
 import json
@@ -23,7 +25,7 @@ _COMPACT: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
 
 def packed(value: JsonValue) -> JsonValue:
-    """Pack a value. Dictionaries keep their keys, so that `masked_fields` can still hide single fields."""
+    """Pack a value. Dictionaries keep their keys, so that the setting `masked_fields` can hide single ones."""
     if value is None or (isinstance(value, str) and (value.isprintable() or not _UNSTORABLE.search(value))):
         return value
     if isinstance(value, dict) and _TEXT not in value and _ORDER not in value:

@@ -1,7 +1,14 @@
 """Refuses a commit or rollback inside a resumable task's step, which SQLAlchemy itself would allow.
 
-Either would separate the step's writes from its checkpoint. Only a process with resumable tasks loads this module,
-because its listeners see every commit.
+A step is a transaction that commits a part of the task's work together with a checkpoint, the record of how far it has
+got (`tasks/steps.py`). If the task called `session.commit()` inside it and then crashed, the writes would be stored
+without the checkpoint, and the next attempt would repeat them. After a rollback, the checkpoint would be stored without
+the writes.
+
+`tasks/step_sessions.py` runs each step inside `one_transaction`. A commit is caught as it begins, and a rollback at the
+end of the block. Both call `refuse` with the reason, which fails the job and never returns.
+
+Only a process with resumable tasks loads this module, because its listeners see every commit.
 """
 
 from collections.abc import Generator

@@ -1,5 +1,14 @@
 """Opens and commits the transaction of a resumable task's step on psycopg, asyncpg or SQLAlchemy.
 
+A step commits a part of the task's work together with a checkpoint, the record of how far it has got. `tasks/steps.py`
+has the rules, and knows no library. So `Queue.resume` and `Queue.step` wrap the application's session in one of these
+classes, which offer the same methods on each library:
+
+- `transaction` surrounds a step. If the task commits inside it, it calls `refuse`, which fails the job.
+- `run` runs the statement that stores the checkpoint, inside the step.
+- `read` runs a query outside a step, and leaves no new transaction open.
+- `is_lost` says whether the connection was lost with an error.
+
 If the session already has a transaction, its earlier writes commit with the step. With asyncpg, such a step is refused.
 """
 # SQLAlchemy is optional.
@@ -22,7 +31,9 @@ from seapost.tasks.task import library_of
 class _Session:
     def __init__(self, session: Any, verb: str, *, awaits: bool) -> None:
         self._session, self._library = session, library_of(session, "queue", verb, awaits=awaits)
-        self.is_lendable = self._library == "psycopg"  # asyncpg's pool and SQLAlchemy lend a wrapper
+        # Once the task has ended, psycopg's pool may lend this very object to other code, so it must not be used then.
+        # asyncpg's pool and SQLAlchemy give each borrower a wrapper of its own.
+        self.is_lendable = self._library == "psycopg"
 
     def is_lost(self, error: Exception) -> bool:
         if self._library == "sqlalchemy":
@@ -122,7 +133,7 @@ class AsyncDriverSession(_Session):
 
 
 def _current(session: Any) -> Any:
-    """SQLAlchemy's own session, also of a scoped one."""
+    """The session itself, or the current session of SQLAlchemy's `scoped_session`."""
     return session() if callable(session) else session
 
 

@@ -1,4 +1,10 @@
-"""Converts a task's return value to JSON and back, by its annotation and with the rules of an argument (TSK-08)."""
+"""Converts a task's return value to JSON and back, by its annotation and with the rules of an argument (TSK-08).
+
+A task with `keep_result=True` has a `ReturnType`. The worker calls `written` and stores the JSON with the job's
+receipt, and `task.result(...).value` calls `read`. The value is treated as the only argument, `value`, of an imaginary
+function, so that `Arguments` can do the work (`tasks/arguments.py`). If it cannot be stored, `ValueNotKept` fails the
+job without a retry.
+"""
 
 import json
 from collections.abc import Callable
@@ -38,7 +44,10 @@ class ReturnType:
             ) from error
 
     def written(self, value: object) -> Returned:
-        """Encode a value, or raise `ValueNotKept`. None is stored too, so that it differs from a missing value."""
+        """Encode a value, or raise `ValueNotKept`. None is stored too, so that it differs from a missing value.
+
+        As for any task, a coroutine or generator is refused, and a `Retry` or `Reject` that was returned is raised.
+        """
         require_finished(value)
         raise_refusal(value)
         try:
