@@ -1,4 +1,7 @@
-"""The consumer side: runs handlers, commits their changes together with a receipt, and looks up receipts."""
+"""The consumer side: runs handlers, commits their changes together with a receipt, and looks up receipts.
+
+Start with `inbox`, which declares the functions, and `receiving/receive`, which takes a dispatcher's request.
+"""
 
 import lazy_loader
 

@@ -2,6 +2,13 @@
 
 The adapter opens a transaction of its library. The inbox writes the receipts in that same transaction, so they commit
 or roll back together with the handlers' writes.
+
+For example, with `Inbox(..., transactions=SessionTransactions(...))`, the inbox enters `open()` in a thread, calls the
+handler with the `handed` session, calls `flush`, and writes the receipt on the connection in `link`. Leaving the block
+commits. To "guard" that transaction is to keep the handler from committing it (`transactions/guard.py`).
+
+Effects run without a transaction, and so do `prepare` functions, which do a handler's slow work before its transaction
+begins. They may still use the library, so an adapter can surround them too, with `outside` and `wrap_effect`.
 """
 
 from abc import ABC, abstractmethod
@@ -25,7 +32,7 @@ _logged: Final[set[type[Exception]]] = set()
 
 
 def clean_up(occasion: Occasion) -> None:
-    """Run the registered clean-ups, such as Django's for its connections. Call it where application code runs."""
+    """Do what frameworks do between requests, such as closing Django's old connections, in the current thread."""
     for one in CLEAN_UPS:
         try:
             one(occasion)
@@ -75,10 +82,10 @@ class Adapter:
     """What both kinds of adapter tell the inbox about their connections."""
 
     effect_permits: Permits | None = None
-    """Limits the effects that hold a connection, if the adapter lends them any."""
+    """A semaphore for how many effects hold a connection at once, if the adapter lends them any."""
 
     def shared_pool(self) -> tuple[object, int]:
-        """The application's pool and its size, if inboxes must leave a part of it free. Otherwise the size is 0."""
+        """The pool and its size, if the application uses it too, so that inboxes leave a part free. Else size 0."""
         return None, 0
 
 

@@ -1,7 +1,20 @@
 """The database connection under a handler's transaction, and the transactions on the inbox's own psycopg pools.
 
 Whatever library a handler uses, the inbox needs the driver's connection: to write receipts, to see which statements the
-handler sends, and to end the session after a timeout. A `Link` holds that connection for one transaction.
+handler sends, and to end the session after a timeout. A `Link` holds that connection for one transaction. An adapter,
+which opens transactions with another library, makes its own (`drivers.py`). Without one, `open_transaction` does.
+
+For example, a handler hangs while it holds row locks. Its thread cannot be stopped, so the event loop calls
+`interrupt`. That cancels the running statement and shuts the socket, so the server rolls back and frees the locks.
+
+Three collaborators appear here:
+
+- The *guard* sends the inbox's own statements before and after the handlers, which keep them from committing
+  (`transactions/guard.py`).
+- The *monitor* notes whether the handlers' statements changed more than rows. It sets `discard` if the connection must
+  not be reused, as after `LISTEN` (`database/statement_monitor.py`).
+- A connection's *exchange* saves round trips: it sends BEGIN together with the guard's first statement, and COMMIT with
+  its last (`database/exchange.py`).
 """
 
 import asyncio
@@ -46,7 +59,7 @@ class Link:
         evict: frees the connection's slot in its pool, in case its handler never returns.
         is_pipelined: the guard sends BEGIN with its first statement, and may send COMMIT with its last.
         is_committed: the server has committed; the library may still be running commit callbacks.
-        closing: the close of an interrupted asyncpg connection.
+        closing: the task that closes an interrupted asyncpg connection.
     """
 
     connection: AnyConnection
@@ -73,7 +86,8 @@ class Link:
     def may_commit(self) -> bool:
         """Whether COMMIT may be sent together with the receipt.
 
-        Not if the server may have ended the session: a failure would then leave it unclear whether it committed.
+        Not if the socket has unread input, which may say that the server has ended the session. If COMMIT were sent
+        then, its failure would leave it unclear whether the transaction committed.
         """
         return self.is_pipelined and not has_input(cast("Any", self.connection))
 
@@ -172,7 +186,11 @@ class PsycopgTransaction:
         self._factories = (connection.row_factory, connection.cursor_factory)
 
     def flush(self) -> None:
-        """Check what the handler left; an aborted transaction would commit as nothing, without an error."""
+        """Check the state in which the handler has left the connection. psycopg has no buffered writes to send.
+
+        An aborted transaction must raise, because its COMMIT would roll back without an error. If the handler has
+        replaced a factory, the next event must not share this transaction.
+        """
         connection = self.handed
         if connection.pgconn.transaction_status != _OPEN:
             raise TransactionLost
@@ -284,7 +302,11 @@ async def one_statement(pool: AsyncPool) -> AsyncGenerator[AsyncConnection[Any]]
 
 @contextmanager
 def _left_to_guard(link: Link, exchange: Exchange) -> Generator[None]:
-    """Stands in for psycopg's transaction block, which would spend a round trip on BEGIN and another on COMMIT."""
+    """Replace psycopg's transaction block, which would spend a round trip on BEGIN and another on COMMIT.
+
+    The guard sends both instead. Like that block, this forbids `commit()` and `rollback()`. Unless the handlers only
+    changed rows and succeeded, the exchange forgets its prepared statements.
+    """
     connection: Any = link.connection
     exchange.begins, exchange.is_committed, link.is_pipelined = True, False, True
     connection.commit = connection.rollback = _refuse_end

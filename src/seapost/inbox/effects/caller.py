@@ -1,7 +1,14 @@
-"""The state of one running effect, non-atomic task or `prepare` function: its deadline, and whether it should stop.
+"""The state of one call of a function that runs outside a transaction: its deadline, and whether it should stop.
 
-The function's thread and the event loop share a `Caller`. The loop reads the deadline. The thread moves it when it
-waits for a connection, or when a resumable task commits a step.
+Such a function is an effect, a non-atomic task, or a `prepare` function, which does a handler's slow work before its
+transaction. `effects/runner.py` makes a `Caller` for each call, and the function's thread and the event loop share it.
+The loop enforces the deadline, and the thread may move it.
+
+For example, a task with a timeout of 60 s waits 10 s for a database connection, so `waiting` moves its deadline 10 s
+later. A resumable task, which commits its work in steps, calls `retime` after each step (`tasks/steps.py`). A thread
+that passes its deadline cannot be stopped, so it only becomes *overdue*: it is reported, and goes on.
+
+A task with `process=True` runs in a child process, which has a subclass of its own (`processes/child.py`).
 """
 
 import math
@@ -35,13 +42,13 @@ class Caller:
     deadline: float = math.inf
     """When its time is up, by `monotonic`. Time spent waiting for a connection is added to it."""
     is_stopping: Callable[[], bool] = bool
-    """Whether its worker has begun a graceful stop."""
+    """Whether its worker has begun a graceful stop. Here and below, `bool` is a default that does nothing."""
     on_earlier: Callable[[float], object] = bool
     """Tells the event loop of an earlier deadline. The loop finds a later one when its timer ends."""
     in_child: Callable[[Any, Caller, str, tuple[str, ...]], object] | None = None
     """Runs a job in a child process. It takes the job, this object, and the task's name and modules."""
-    thread: int = 0
-    waited_seconds: float = 0.0
+    thread: int = 0  # the ID of the function's thread; 0 for a coroutine
+    waited_seconds: float = 0.0  # for connections, in total
     steps_deadline: float = math.inf
     """After this time, plus `waited_seconds`, a resumable task begins no step. Its first step sets it."""
     is_waiting: bool = False
@@ -62,7 +69,7 @@ class Caller:
             self.on_earlier(deadline)
 
     def stoppable(self) -> AbstractContextManager[None]:
-        """Surround a task's own function. Only in a child can a timeout or `cancel` interrupt it."""
+        """The block in which a timeout or `cancel` may interrupt the task. It does nothing except in a child."""
         return nullcontext()
 
     @contextmanager

@@ -14,6 +14,11 @@ failure in the row for B to report. If A is killed, the row expires within 30 s,
 The cost is that wait after a crash, and a lookup before every attempt but the first. A first attempt can have no other
 owner, so an event that ends within 2 s, and within its request, costs no statement. The row is only a lease: if A
 cannot renew it for 30 s while B reaches the database, the function can run in both.
+
+`receiving/receive.py` calls `claim` when a request arrives, and `release` when it ends. Each delivery is a `Pending`
+(`scheduling/backlog.py`), and to *answer* it is to give it its outcome. Its state is `ELSEWHERE` while it waits for
+another process, and `RETURNED` while its receipt is still to be written. The outcome `RUNNING` says "still running",
+and `DEFERRED` says "not started". A function is *overdue* if its thread goes on after its timeout.
 """
 
 import asyncio
@@ -95,7 +100,7 @@ class Ownership:
                 outcome = self._answers.unavailable(error)
                 for event in own:
                     event.answer(outcome)
-        if events[0].request.runs:
+        if events[0].request.runs:  # the request has several events that must be applied in order
             _defer_followers(events)
         self._start([event for event in own if event.state is EventState.QUEUED])
 
@@ -114,7 +119,7 @@ class Ownership:
     def mark_overdue(self, event: Pending, caller: Caller) -> None:
         """Log a function that has outlasted its timeout.
 
-        The default timeout gives only a warning, as it may be fine.
+        If the application has set no timeout, this is only a warning, because the function may be meant to take long.
         """
         self.overdue[event], delivery = caller, event.item.delivery
         with sentry.resumed(event.item.scope, delivery):
@@ -133,7 +138,7 @@ class Ownership:
         """The outcome "still running". If the function is overdue, its message has the line that it has reached."""
         if (first := self._open.get(key)) is None or first not in self.overdue:
             return RUNNING
-        if (caller := self.overdue[first]).deadline > monotonic():  # it has finished a step since
+        if (caller := self.overdue[first]).deadline > monotonic():  # a resumable task has made progress since
             return RUNNING
         limit = "" if caller.is_timeout_default else f" after {caller.timeout_seconds:g} s"
         return replace(RUNNING, message=(_location(caller) or "an unknown line") + limit)
@@ -169,7 +174,8 @@ class Ownership:
     def missed(self, blocked_seconds: float) -> list[Renewal]:
         """The renewal that is due, for the thread that renews leases while the event loop is blocked.
 
-        Queued events get rows too, because they may start as soon as the loop runs again.
+        `database/stand_in.py` has that thread. Queued events get rows too, because they may start as soon as the loop
+        runs again.
         """
         here = (
             one
@@ -200,7 +206,10 @@ class Ownership:
         return own
 
     def _ended(self, event: Pending, outcome: Outcome) -> None:
-        """Pass an outcome on to the deliveries that wait for it, or else keep a failure for the next."""
+        """Pass an outcome on to the later deliveries that wait for it, or else keep a failure for the next delivery.
+
+        A waiting delivery tries again by itself if the function did not run, or if its event has other content.
+        """
         if self._open.get(event.item.event_id.int) is event:
             del self._open[event.item.event_id.int]
         is_deferral = _is_deferral(outcome)
@@ -223,9 +232,10 @@ class Ownership:
         event.watch()
 
     async def _ask(self, events: Sequence[Pending]) -> None:
-        """Look up the owners of these events, and the checkpoints and cancellations of those that are jobs.
+        """Look up the owners of these events.
 
-        An event without an owner is queued, one whose owner has left a failure gets that, and any other waits.
+        An event without an owner is queued, one whose owner has left a failure gets that, and any other waits. For a
+        job, this also reads whether it was cancelled, and whether it has a checkpoint, a resumable task's progress.
         """
         jobs = [one.item.event_id for one in events if one.item.delivery.event_type.startswith(TYPE_PREFIXES)]
         event_ids, unstored = [one.item.event_id for one in events], dict.fromkeys(self._failures)
@@ -306,7 +316,10 @@ def _is_deferral(outcome: Outcome) -> bool:
 
 
 def _defer_followers(events: Sequence[Pending]) -> None:
-    """Defer the events behind one of their ordering key that waits for its owner, so that none overtakes it."""
+    """Defer the events that must be applied after one that waits for its owner, so that none overtakes it.
+
+    Those are the later events of the request with the same ordering key, which all have the same `run`.
+    """
     waiting: set[UUID] = set()
     for event in events:
         if event.item.run is not None and event.state not in (EventState.QUEUED, EventState.ANSWERED):

@@ -12,6 +12,9 @@ connections. No more than 32 ever hold a permit.
 The cost is that hung functions can add up to 16 connections to the configured number. And a function that holds a
 permit must not wait for another that needs one: if all permits are taken, both are stuck until a holder ends or becomes
 overdue.
+
+A holder is a `Caller`, the state of one call of a function (`effects/caller.py`). Django's adapter acquires permits for
+connections, and `processes/children.py` for child processes.
 """
 
 from threading import Condition

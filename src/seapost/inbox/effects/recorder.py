@@ -1,6 +1,12 @@
-"""Writes the receipts of effects that have returned, however late that is.
+"""Writes the receipts of effects that have returned, and then gives their events the outcome for the dispatcher.
 
-Effects that finish together, or while others wait, share the transaction that writes their receipts.
+`effects/runner.py` adds a receipt when a function returns, even if its request has ended by then. Effects that finish
+together, or while others wait, share one transaction. For example, if 200 quick jobs wait, their receipts are written
+every 10 ms, and not in 200 commits. A lone job's receipt is written at once.
+
+An event here is a `Pending` (`scheduling/backlog.py`), and `Answers` builds its outcome. A "known" receipt is one that
+the database already had. After each write, `on_written` lets the runner start more functions. An effect with
+`max_attempts=1` keeps its slot until its receipt is written, by being `reserved` in its function's queue.
 """
 
 import asyncio
@@ -107,7 +113,10 @@ class Recorder:
     async def transact(
         self, events: Sequence[Pending], receipts: Sequence[NewReceipt]
     ) -> tuple[dict[UUID, KnownReceipt], datetime]:
-        """Write those of `receipts` that are missing. Return the events' earlier receipts, and the time of new ones."""
+        """Write those of `receipts` that are missing. Return the events' earlier receipts, and the time of new ones.
+
+        With no `receipts`, this only looks them up.
+        """
         key, digests = self._inbox.key, [(event.item.event_id, event.item.delivery.digest) for event in events]
         async with one_statement(self._pool) as connection:
             return await store.meet_and_record(connection, consumer=key, events=digests, receipts=receipts)

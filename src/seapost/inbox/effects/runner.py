@@ -1,12 +1,24 @@
 """Runs the functions that get no transaction: effects, non-atomic tasks and `prepare` functions.
 
-Each event takes these steps:
+A `prepare` function does a handler's slow work before its transaction begins. `receiving/receive.py` passes in the
+events, each as a `Pending`. To *answer* one is to give it its outcome for the dispatcher. Each takes these steps:
 
 1. `_admit` looks for its receipt. If it has one, it is a duplicate, and nothing runs.
-2. It waits in its function's `FunctionQueue` until `_pump` finds a free slot.
-3. `_start` runs the function in a thread or an asyncio task. With one attempt, a start record is committed first.
-4. `_ended` passes an effect's receipt to the `Recorder`, or the result of `prepare` to the `Scheduler`. A failure is
-   answered at once.
+2. It waits in its function's `FunctionQueue` until `_pump` finds a free slot, one of the calls that may run at once.
+3. `_start` runs the function in a thread or an asyncio task, through `Workers`. Its `Caller` holds the deadline.
+4. `_ended` passes an effect's receipt to the `Recorder`, which writes it. The result of `prepare` goes to the
+   `Scheduler`, which runs the handler. A failure is answered at once.
+
+There are three special cases:
+
+- A thread cannot be stopped at its timeout, so it becomes *overdue*, and its result still counts when it comes.
+  `Ownership` keeps other deliveries from starting the event meanwhile (`effects/ownership.py`).
+- With `max_attempts=1`, an event has a `single_start`. Before step 3, it commits a *start record*, which counts the
+  attempt as failed in advance, so that no worker repeats the function after a crash (`model/single_start.py`). Such an
+  event has a `reserved` slot while that record or its receipt is being written.
+- An inbox with `Sharing` performs several waiting events in one call (`effects/sharing.py`).
+
+`DEFERRED` and `BUSY` return an event to the dispatcher without having started it.
 """
 
 import asyncio
@@ -61,9 +73,9 @@ class Effects:
         self._sharing: Sharing | None = getattr(inbox, "sharing", None)  # only a `TaskQueue` has these
         self._durations: Durations | None = getattr(inbox, "durations", None)
         self._children: Children | None = None
-        self._unended: set[FunctionRun] = set()  # also after their timeout
+        self._unended: set[FunctionRun] = set()  # the calls that still run, even past their timeout
         self._admitting: set[asyncio.Task[None]] = set()
-        self._probe: asyncio.Task[None] | None = None
+        self._probe: asyncio.Task[None] | None = None  # runs `_await_database` during an outage
         self._is_closed = self._is_traced = False
         scheduler.on_progress = self._pump_all
 
@@ -90,7 +102,7 @@ class Effects:
         task.add_done_callback(self._admitting.discard)
 
     def release_waiting(self, request: OpenRequest) -> None:
-        """Release the events of a request that wait for a slot, and forget those that have an outcome."""
+        """Return to the dispatcher a request's events that still wait for a slot, so another process may run them."""
         for queue in self.queues.values():
             for event in queue.waiting:
                 if event.request is request:
@@ -131,7 +143,7 @@ class Effects:
                         event.answer(self._answers.known(event.item, known[event.item.event_id]))
                     elif event.item.is_cancelled:
                         event.answer(Cancelled.outcome)
-                    elif single and single.is_spent:
+                    elif single and single.is_spent:  # an earlier attempt has started, and left no receipt
                         event.answer(INTERRUPTED)
                     else:
                         if single and (queue.waiting or queue.is_full):
@@ -149,7 +161,10 @@ class Effects:
             self._pump(queue)
 
     def _pump(self, queue: FunctionQueue) -> None:
-        """Start waiting events while the function has free slots."""
+        """Start waiting events while the function has free slots.
+
+        `prepare` also waits while the handlers are behind, because its results would only pile up.
+        """
         now = monotonic()
         must_wait = self._is_closed or self._probe or (queue.handler.prepare and self._scheduler.is_behind)
         while queue.waiting and not (must_wait or queue.is_full) and self._capacity():
@@ -157,7 +172,7 @@ class Effects:
                 continue
             if event.request.is_stopping():
                 event.answer(DEFERRED)
-            elif self._workers.refuses(event.item.event_id):
+            elif self._workers.refuses(event.item.event_id):  # too many earlier calls still hang
                 event.answer(self._answers.failed(event.item.delivery, HandlerTimedOut()))
             elif single := event.single_start:
                 event.start(now)
@@ -165,7 +180,9 @@ class Effects:
                 self._spawn(self._start_once(queue, event, single))
             else:
                 self._start(queue, event, now)
-        if not self._unended:  # no later receipt could share the commit, and under a frozen clock no timer ends
+        # The recorder waits briefly for more receipts, but none can come now. If a test has frozen the clock, that wait
+        # would never end.
+        if not self._unended:
             self._recorder.write_now.set()
 
     def _capacity(self) -> int:
@@ -178,7 +195,10 @@ class Effects:
         return max(0, min(self._sharing.size_max, self._sharing.unrecorded_max - unrecorded))
 
     def _share(self, queue: FunctionQueue, first: Pending, now: float) -> list[Pending]:
-        """Take the events that `Sharing` will perform in one call. There are none while each needs a tracing span."""
+        """Take the events that `Sharing` will perform in one call. There are none while each needs a tracing span.
+
+        An event whose `size_max` is 1 must run alone, as after a shared call has skipped it.
+        """
         if self._sharing is None or first.size_max == 1 or self._is_traced or not self._sharing.is_ready():
             return []
         events, capacity = [first], self._capacity()
@@ -212,17 +232,19 @@ class Effects:
         event.item.caller = caller = Caller(seconds, is_default, now + seconds, event.request.is_stopping, on_earlier)
         caller.in_child = self._children.run if self._children else None
         shared = self._share(queue, event, now) if self._sharing else ()
+        # The ramp finds the best number of slots by trial, and must know of each call (`scheduling/ramp.py`).
         self._unended.add(
             run := FunctionRun(event, caller, calls, queue.ramp.started(calls, now) if queue.ramp else 0, shared)
         )
         ended = self._workers.start(partial(self._perform, queue, run, caller), is_async=handler.is_async)
-        queue.look_by(now + seconds)
+        queue.look_by(now + seconds)  # sets the timer that calls `_time_up`
         queue.running[ended] = run
         ended.add_done_callback(partial(self._ended, queue, run))
         if queue.sampling is None and queue.is_full:
             queue.sample()
 
     async def _perform(self, queue: FunctionQueue, run: FunctionRun, caller: Caller) -> None:
+        """Call the function, and measure what it uses. A synchronous one runs in a thread, where this never awaits."""
         if self._sharing and run.shared:
             caller.thread = get_ident()
             run.result = self._sharing.function([one.item.take_event() for one in run.shared])
@@ -263,7 +285,7 @@ class Effects:
         error = error_of(ended) if ended.done() else HandlerTimedOut()
         if error is None and self._durations:
             self._durations.add(event.item.delivery.envelope, now - run.started_at)
-        if queue.running.pop(ended, None) is None:
+        if queue.running.pop(ended, None) is None:  # its time was up earlier, or the inbox has closed
             self._ownership.overdue.pop(event, None)
             if error is not None:
                 self._failed(event, error)
@@ -302,7 +324,8 @@ class Effects:
             if event.single_start and may_restart(error):
                 event.single_start.revoke()
             outcome = self._answers.failed(event.item, error, is_effect=not event.item.handler.prepare)
-            # systemd and Heroku signal every process, so the stop itself may have killed the function's programs.
+            # A failure during a stop uses no attempt. systemd and Heroku signal every process, so the stop itself may
+            # have killed a subprocess of the function.
             event.answer(uncounted(outcome) if event.request.is_stopping() and not event.single_start else outcome)
         if not (self._probe or self._is_closed) and has_lost_database(error):
             self._probe = asyncio.create_task(self._await_database(event))

@@ -1,6 +1,9 @@
 """Lets an inbox perform its effect for several waiting events in one call (DJG-05).
 
 Celery's relay uses this to publish a batch of messages without waiting for the broker after each one.
+
+For example, 50 jobs wait, and `effects/runner.py` passes them all to `function`. If that returns the positions 0 to 47,
+those jobs get receipts, and the runner calls the inbox's usual effect for each of the last two.
 """
 
 from collections.abc import Callable, Collection

@@ -1,4 +1,14 @@
-"""The transactions that run an application's functions for webhook endpoints (WHK-02)."""
+"""Runs the application's functions that find a webhook's endpoint, each time in a transaction (WHK-02).
+
+A destination can send each event to another URL, such as that of the customer whom it concerns. The application
+declares two functions for that in an `EndpointLookup` (`endpoints/lookup.py`). Before each attempt, the dispatcher
+calls `Finder.find`, which runs `find` to get the endpoint (`dispatcher/webhooks/endpoints.py`). If that endpoint
+answers 410 Gone, `report_gone` runs `find` again, and then `on_gone` if the endpoint is still the same.
+
+No inbox or receipt is involved, but the functions are called like handlers, so this borrows three parts of the inbox.
+`Handler` passes the arguments, and `Workers` runs the call in a thread or asyncio task. `Link` holds the transaction's
+connection, and can end its session after a timeout.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -27,8 +37,12 @@ class Question:
     """One delivery whose endpoint is wanted.
 
     Attributes:
-        group: lookups with the same one count together towards the limit on calls that hang.
-        gone: set to report this endpoint to `on_gone`.
+        group: stands for the event's tenant, or else its aggregate. While too many lookups of a group hang, its further
+            ones fail at once, so that it cannot take every thread.
+        gone: the endpoint that has answered 410, if this lookup is to report it to `on_gone`.
+        answer: what `find` has returned.
+        link: the connection, once the transaction is open.
+        prepared: always None. `Handler` expects the attribute.
     """
 
     claim: Claim
@@ -42,7 +56,7 @@ class Question:
 
     @property
     def received(self) -> Received:
-        """The function's optional argument."""
+        """The event's metadata, for a `find` that takes it as its third argument."""
         number, is_last = self.claim.attempt_number, self.claim.is_last_attempt
         return Received.of(self.envelope, number, self.claim.member.consumer_name, is_last_attempt=is_last)
 
@@ -101,20 +115,20 @@ class Finder:
     async def _transact(self, question: Question) -> None:
         """Call `find`, and `on_gone` if it applies.
 
-        For synchronous ones this runs in a thread, where it never suspends.
+        For synchronous functions this coroutine runs in a thread, where it never suspends.
         """
         call = Handler.call_async if self._find.is_async else Handler.call
         async with AsyncExitStack() as stack:
             block = self._open()
             opened = await stack.enter_async_context(block) if self._find.is_async else stack.enter_context(block)
             question.link = link = required_link(opened)
-            # Before `on_gone`, a refusal means that the application has already disabled the endpoint.
+            # When reporting a 410, `Retry` or `Reject` means that the application has already disabled the endpoint.
             with nullcontext() if question.gone is None else suppress(Retry, Reject):
                 question.answer = await resolved(call(self._find, opened.handed, question.event, question))
             if question.is_gone:
                 await resolved(call(self._on_gone, opened.handed, question.answer, question))  # pyright: ignore[reportArgumentType]
             await resolved(opened.flush())
-            # A session parameter, such as a tenant's `search_path`, must not reach another lookup
+            # Discard the connection if a parameter, such as a tenant's `search_path`, would reach the next lookup.
             link.monitor.discard |= link.monitor.has_lasting_parameter
 
 

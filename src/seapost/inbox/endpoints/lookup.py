@@ -1,4 +1,9 @@
-"""The declaration of an application's functions for webhook endpoints (WHK-02)."""
+"""The declaration of an application's functions for webhook endpoints (WHK-02).
+
+A destination can send each event to another URL. For example, `find` reads the customer's URL and secret from the
+application's table, and `on_gone` disables that row when the URL answers 410 Gone. This module only checks the
+functions, and `endpoints/finder.py` runs them.
+"""
 
 from __future__ import annotations
 

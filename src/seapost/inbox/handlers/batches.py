@@ -1,4 +1,13 @@
-"""What a batch handler gets beside its events."""
+"""What a batch handler gets beside its events.
+
+A function of `@inbox.batch` is called once with a list of events (`transactions/batch_transaction.py`). It can also
+take two parallel lists: each event's metadata, and each result of `prepare`, the function that does an event's slow
+work before the transaction.
+
+An event that a handler appends inherits the tenant of the event being handled. If the list has events of tenants A and
+B, there is no one tenant to inherit. So the append raises `TenantsMixed`, and the inbox rolls back and splits the
+batch.
+"""
 
 from collections.abc import Sequence
 from functools import cached_property

@@ -1,4 +1,18 @@
-"""A registered handler: the arguments that it takes, and how it is called."""
+"""A registered function of an inbox: the arguments that it takes, and how it is called.
+
+`Inbox` makes a `Handler` of every function, also of an effect, and of a `prepare` function, which does a handler's slow
+work before its transaction. The signature decides the arguments. For example, `def bill(transaction, event, received)`
+gets the event's metadata as `received`, and `def bill(transaction, event)` does not. An effect gets no transaction.
+
+An *upcaster* converts an old version of an event to the class that the function takes.
+
+Each call is also checked for mistakes that would give the event a receipt although its work was not done:
+
+- The function returns a coroutine or generator, whose body has not run (`require_finished`).
+- It returns `Retry` or `Reject` where it should raise it (`raise_refusal`).
+- It writes through another session of Django or SQLAlchemy, so that the write would be lost or repeated (`WriteWatch`,
+  in `transactions/stray_writes.py`).
+"""
 
 import inspect
 from collections.abc import Awaitable, Callable, Iterable
@@ -40,12 +54,15 @@ class Applied(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class EffectLimits:
-    """How many calls of a function run at once outside a transaction; with `ramps`, that is only a ceiling."""
+    """How many calls of a function run at once outside a transaction.
+
+    With `ramps`, that is only a ceiling, and the inbox finds the best number by trial (`scheduling/ramp.py`).
+    """
 
     concurrency: int
     ramps: bool = False
     is_default: bool = False
-    """The application has not set the concurrency, so an overdue call does not keep its slot."""
+    """The application has not set the concurrency, so a call that outlasts its timeout stops counting towards it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,8 +82,8 @@ class Handler:
         effect: set if it runs outside a transaction.
         batch_max: set if it takes a list of events.
         prepare: runs before the transaction, and makes the argument that follows the event.
-        decides: its result is the outcome. Otherwise a returned `Retry` or `Reject` is raised.
-        several_per_key: it may share a transaction with earlier events of its ordering key.
+        decides: it returns the event's outcome (`deciding/inbox.py`), so a returned `Retry` or `Reject` is not raised.
+        several_per_key: events that must be applied in order, having one ordering key, may share a transaction.
         timeout_seconds: of one call. With None, `timeout_of` gives its inbox's or the default.
         enter: sets the context variables of a call, before its transaction is opened.
     """
@@ -137,7 +154,7 @@ class Handler:
 
     async def call_async(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
         """Run an asynchronous function."""
-        with nullcontext() if self.effect is None else WriteWatch():  # a handler's transaction watches it and its flush
+        with nullcontext() if self.effect is None else WriteWatch():  # a handler is watched by its transaction
             result = await cast("Awaitable[object]", self._call(transaction, event, item))
             if result is not None:
                 while inspect.iscoroutine(result):  # `return other(...)` without await
@@ -149,6 +166,7 @@ class Handler:
 
     def _call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
         IN_JOB.set(True)
+        # An event that the function appends inherits this tenant.
         HANDLED_TENANT.set(partial(_tenant_of, item))
         if self.effect is not None:
             if self.enter is not None:

@@ -1,4 +1,8 @@
-"""The metadata that a handler gets with its event."""
+"""The metadata that a handler gets with its event, such as the event's ID and the number of the attempt.
+
+A handler or effect takes it as its last parameter. A task's parameters are all its own, so it calls `received()`, which
+reads the context variable `RUNNING`. The task's inbox sets that before each job (`tasks/inbox.py`).
+"""
 
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -23,7 +27,7 @@ class Received:
             earlier attempt committed anything.
         consumer: the name of the inbox.
         is_last_attempt: a failure now reaches the destination's `max_attempts`, and so quarantines the delivery. A
-            redelivery starts a new count.
+            redelivery by an operator starts a new count.
     """
 
     event_id: UUID
@@ -66,8 +70,9 @@ class RunningJob(Protocol):
     """The job that is running. Most tasks never read its metadata, so that is built on first use."""
 
     caller: Caller | None
+    """The deadline and state of this call of a non-atomic task (`effects/caller.py`)."""
     has_checkpoint: bool
-    """Whether the job has committed steps. On a first attempt it cannot have any, so the database is not asked."""
+    """Whether a resumable task has committed part of this job. The database is asked only after the first attempt."""
 
     @property
     def received(self) -> Received:
@@ -91,9 +96,10 @@ def received() -> Received:
 
 @contextmanager
 def stand_in_job() -> Generator[None]:
-    """Pretend that a job is running, while an adapter's `context` is entered only to inspect its sessions.
+    """Pretend that a job is running, while Seapost opens a session only to inspect it.
 
-    That `context` is application code, and may call `received()`.
+    An adapter such as `SessionTransactions` enters the application's `context` function for each session, and that
+    function may call `received()`.
     """
     nil, now = UUID(int=0), datetime.now(UTC)
     aggregate, correlation = Aggregate("none", str(nil), 1), Correlation(str(nil))

@@ -1,6 +1,9 @@
 """An inbox whose one event type has several functions, of which each event selects one.
 
-A `Queue` is such an inbox: all its jobs have one event type, and each job names the task that must run.
+A `Queue` has such an inbox: all its jobs have one event type, and each job names the task that must run
+(`tasks/functions.py`). `receiving/examine.py` calls `select` for each delivery.
+
+The functions at the end work for any inbox, so that other modules need not tell the two kinds apart.
 """
 
 from abc import ABC, abstractmethod
@@ -12,7 +15,7 @@ from seapost.inbox.handlers.handler import Handler
 from seapost.inbox.inbox import Inbox
 
 HANDLER_TIMEOUT_SECONDS: Final = 600.0
-"""The default timeout. A thread that outlasts it outside a transaction goes on, and keeps its event (DLV-23)."""
+"""The default timeout. A synchronous effect that outlasts it goes on, and is not retried while it runs (DLV-23)."""
 
 
 class SelectingInbox(Inbox, ABC):
@@ -46,7 +49,10 @@ def timeout_of(inbox: Inbox, handler: Handler) -> float:
 
 
 def transactions_of(inbox: Inbox, connections: int) -> int:
-    """The most handler transactions at a time, on a pool of that size."""
+    """The most handler transactions at a time, on a pool of that size.
+
+    A projection, which builds tables from events, has one if it must apply them in a single order (`is_in_line`).
+    """
     if inbox.is_in_line:
         return 1
     return min(connections, inbox.transactions_max) if isinstance(inbox, SelectingInbox) else connections

@@ -1,4 +1,7 @@
-"""Checks a handler's declaration where it is defined."""
+"""Checks a handler's declaration, so that a mistake shows at import and not at the first event.
+
+For example, `def bill(event, transaction)` gets a warning, because a handler takes the transaction first.
+"""
 
 import inspect
 import warnings
@@ -29,6 +32,7 @@ def check_event_position(event: type[Event], function: Callable[..., object], *,
         return
     parameters = [one for one in signature_of(function).parameters.values() if one.default is one.empty][:2]
     expecting = [one.name for one in parameters if one.name == "event" or one.annotation in (event, event.__name__)]
+    # The wrong position for the event is 0 in a handler, and 1 in an effect.
     if not parameters[1:] or expecting != [name := parameters[is_effect].name]:
         return
     rule = "An effect gets no transaction: it takes (event)" if is_effect else "A handler takes (transaction, event)"

@@ -1,7 +1,11 @@
 """Turns a `Snooze` into a delay that uses no attempt, and limits how often one job can snooze (TSK-32).
 
-Each start of a job is stored, and each claim reads the job's starts, so their number must be bounded. From the 1,000th
-start a snooze lasts at least 90 s, and at the 2,000th it fails the job.
+A task raises `Snooze` to be called again later, as when it polls for an export that is not ready. That is no failure,
+so `max_attempts` never ends it. But each start of a job is stored, and each claim reads the job's starts, so their
+number must be bounded. From the 1,000th start a snooze lasts at least 90 s, and at the 2,000th it fails the job.
+
+`scheduling/answers.py` calls `bounded`, and then `snoozed` if the error is still a `Snooze`. `start` is the number of
+this start, from 1.
 """
 
 from typing import Final
@@ -21,13 +25,13 @@ SECONDS_MIN: Final = 0.001
 
 
 class Postponed(Snooze):
-    """Signal: the function has not started, because of Celery's `rate_limit`. That has no bound."""
+    """Signal: the function has not started, because of Celery's `rate_limit`. Neither limit applies to it."""
 
 
 def bounded(error: BaseException, start: int) -> BaseException:
     """Return the error, or a `Reject` if it is a `Snooze` at the last allowed start.
 
-    A redelivery allows as many again.
+    The numbers go on if an operator redelivers the failed job, so it fails again at each multiple of `STARTS_MAX`.
     """
     if not isinstance(error, Snooze) or isinstance(error, Postponed) or start % STARTS_MAX:
         return error

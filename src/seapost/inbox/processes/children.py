@@ -1,4 +1,13 @@
-"""The pool of one queue's child processes. Each starts on demand, runs one job at a time, and is reused (DLV-29)."""
+"""The pool of child processes that run one queue's tasks with `process=True` (DLV-29).
+
+Each child is an `Interpreter`. It starts on demand, runs one job at a time, and is reused. The job also has a thread in
+the worker, which calls `run`. That takes a permit, which limits the number of busy children (`effects/permits.py`),
+sends the job to a child, and waits while `Supervision` reads the child's reports and enforces the deadline.
+
+A child is reused only if the job's end was *orderly*: the child had imported the task, and was not told to stop. So
+after an ordinary exception it gets the next job, and after a timeout it is ended. It is also ended if its memory has
+grown too much, if it has been idle for a minute, or if a failed job has left "programs", its subprocesses, running.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +63,7 @@ class Children:
             raise NoProcess(INITIALIZER_MISSING)
         caller.has_child, supervision = True, Supervision(caller)
         timeout = caller.timeout_seconds, caller.is_timeout_default
-        delivery = item.delivery._replace(start=None)
+        delivery = item.delivery._replace(start=None)  # it writes through the dispatcher, so it stays in the worker
         job = Job(task, modules, delivery, item.subject, item.has_checkpoint, *timeout, tracing.current_traceparent())
         self._spawning.permits.acquire(caller)
         self._jobs[supervision] = item.event_id
@@ -108,7 +117,7 @@ class Children:
     def _release(self, child: Interpreter, supervision: Supervision, task: str) -> int | None:
         """Keep the child for another job, or end it. Returns its exit code if the job had to wait for its end."""
         if not supervision.has_succeeded and (not supervision.was_orderly or child.has_programs()):
-            return self._end(child, supervision.grace_seconds)  # before a retry or failure task can start
+            return self._end(child, supervision.grace_seconds)  # wait, so that no retry runs beside what is left
         if supervision.was_orderly and not child.has_grown(task):
             with self._idle_lock:
                 self._idle[child] = monotonic()

@@ -1,7 +1,11 @@
-"""Loads the application in a child process (DLV-31).
+"""Loads the application in the child process that runs the jobs of tasks with `process=True` (DLV-31).
 
-A child is not forked, so it has none of the worker's memory. It imports the same modules, and calls the worker's
-`initializer`.
+A child is not forked, so it has none of the worker's memory. The worker therefore collects a `Setup` and sends it to
+each new child, which calls `load` before its first job of a task. That imports the same modules, and calls the
+`initializer`, the application's function for whatever importing does not set up.
+
+For example, a Flask program gives its queue's `transactions` an application context in `create_app`. The child has that
+only with `Worker(..., initializer=create_app)`. Without it, `load` raises `NoProcess`, and the job waits.
 """
 
 import os
@@ -30,7 +34,17 @@ _NO_CONTEXT: Final = "Its process lacks transactions.context. Name what sets it:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setup:
-    """What a child learns of its worker before its first job."""
+    """What a child learns of its worker before its first job.
+
+    Attributes:
+        finder: the import path of the function that returns the queue's inbox, given its name.
+        keeps_connections: the child may keep its database connections between jobs.
+        app_modules: the modules that the worker's command has imported, such as that of `--app`.
+        script_file, script_module: the worker's `__main__`, which is loaded only if it is among those to import.
+        has_context: the worker runs each job in a context, such as Flask's, so the child must too.
+        servers: the addresses of the databases that the worker has connected to (`database/forks.py`).
+        reporting: how the worker logs and reports errors (`telemetry/reporting.py`).
+    """
 
     inbox_name: str
     finder: str
@@ -86,7 +100,7 @@ class Setup:
         if sys.modules["__main__"].__name__ == _SCRIPT:
             return
         if self.script_file is None or b"__main__" not in (source := Path(self.script_file).read_bytes()):
-            raise NoProcess(_UNGUARDED)  # or each try would repeat all that the script does
+            raise NoProcess(_UNGUARDED)  # importing it would run the whole script again, at each attempt
         script = sys.modules["__main__"] = sys.modules[_SCRIPT] = ModuleType(_SCRIPT)
         script.__file__ = self.script_file
         if self.script_module is not None:  # `python -m`, whose imports may be relative

@@ -1,4 +1,9 @@
-"""What a queue needs to start children. The worker completes it when it starts."""
+"""What a queue needs to start the child processes that run its tasks with `process=True`.
+
+A child is a new interpreter, so it must be told how to load the application (`processes/setup.py`). The queue creates a
+`Spawning` when it is declared. The worker adds the `initializer` when it starts: the application's function that sets
+up what importing does not, such as Flask's `create_app`. `processes/children.py` then reads it.
+"""
 
 import pickle
 from collections.abc import Callable
@@ -38,10 +43,10 @@ class Spawning:
 
     Attributes:
         finder: the path of a function that gives a child the queue's inbox, by its name.
-        permits: each busy child holds one, so that it counts as one connection.
+        permits: the semaphore that limits the queue's database connections. Each busy child counts as one.
         is_needed: whether a task with `process=True` has been declared so far.
         lacks_initializer: a program has built its own worker, and has not said how to set up a child.
-        keeps_connections: a child may keep its adapter's connections between jobs, when it holds no permit.
+        keeps_connections: a child may keep its database connections between jobs, although it is not counted then.
     """
 
     finder: str
