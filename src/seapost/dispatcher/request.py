@@ -82,6 +82,8 @@ class ConsumerRequest:
         self.claims, self.started_at, self.seconds = batch.held(), context.clock(), 0.0
         self.outcomes: Outcomes = []
         self.answers: Outcomes = []
+        # An answer arrives in `_round_answers`, and enters `_known` once the earlier events of its run have theirs.
+        # A progress report copies it to `_ready`, to be stored at once. At the end, `outcomes` is made from `_known`.
         self._known: dict[UUID, Outcome] = {}  # each event's outcome, unless a later round replaces it
         self._round: Sequence[Claim] = ()
         self._round_answers: dict[UUID, Outcome] = {}
@@ -273,7 +275,8 @@ class ConsumerRequest:
             self._context.stopping.abandoned += sum(one.fence.event_id not in self.batch.settled for one in claims)
             return [policy.ABANDONED] * len(claims)
         code = ErrorCode.TIMEOUT if error is None else ErrorCode.DEPENDENCY_UNAVAILABLE
-        # The label begins the attempt's reference. This one says that this process failed, perhaps after sending.
+        # A failed attempt stores a reference to its log record, such as `stalled-sent-3fa9…`. The label before the ID
+        # names the cause; this one says that this process failed, perhaps after sending.
         label, blame = STALLED + SENT, Blame.DISPATCHER
         if isinstance(error, InvalidAnswers):
             code, label, blame, error = ErrorCode.ACK_INVALID, "", Blame.CONSUMER, None
@@ -292,7 +295,7 @@ class ConsumerRequest:
 
 
 def _was_tried(outcome: Outcome) -> bool:
-    """Whether the event has a result: it was not skipped, is not still running, and did not find the consumer busy."""
+    """Whether the event has a result: not skipped (`Want.TURN`), still running (`Want.TIME`) or without a slot."""
     return want_of(outcome) not in {Want.TURN, Want.TIME} and not found_no_slot(outcome)
 
 

@@ -40,6 +40,7 @@ class RunLength:
     def observe(self, outcomes: Sequence[tuple[Claim, Outcome]], seconds: float) -> None:
         """Adjust the limit to a request that took `seconds`."""
         applied = [claim.run for claim, outcome in outcomes if isinstance(outcome, Acknowledged)]
+        # The longest run that was applied. A run's first event has no `run`, so it is added to the count.
         longest = max(Counter(filter(None, applied)).values(), default=0) + bool(applied)
         was_cut = len(applied) < len(outcomes) and any(is_skipped(outcome) for _, outcome in outcomes)
         fitting = max(1, int(longest * TARGET_SECONDS / max(seconds, 0.001)))
@@ -74,8 +75,8 @@ def in_order(sent: Sequence[Claim], answers: Mapping[UUID, Outcome]) -> Iterator
         if (answer := answers.get(event_id)) is None or run in unanswered:
             unanswered.add(run or event_id)
             continue
-        # An event without an answer keeps that outcome, since it may have crashed the consumer. Any other behind a
-        # failure is `SKIPPED`, or `UNFINISHED` if it may have taken effect.
+        # A retry with `answered=False` stays as it is, since its event may have crashed the consumer. Any other outcome
+        # behind a failure becomes `SKIPPED`, or `UNFINISHED` if it may have taken effect.
         if not isinstance(answer, Acknowledged):
             may_have_crashed = isinstance(answer, Retryable) and not answer.answered
             if run is not None and not may_have_crashed and (run in failed or answer == NOT_SENT):

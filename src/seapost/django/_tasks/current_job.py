@@ -71,7 +71,7 @@ def cancel(task: Task, result_id: UUID | str, /) -> bool:
     from seapost.tasks.results import cancelling
 
     is_stoppable = bool((own := OPTIONS_OF.get(task.func)) and (own.resumed or own.has_process))
-    return any(value_of(cancelling(result_id, *one, is_resumable=is_stoppable)) for one in _queues(task))
+    return any(value_of(cancelling(result_id, *one, is_stoppable=is_stoppable)) for one in _queues(task))
 
 
 async def acancel(task: Task, result_id: UUID | str, /) -> bool:

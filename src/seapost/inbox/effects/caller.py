@@ -50,7 +50,7 @@ class Caller:
     thread: int = 0  # the ID of the function's thread; 0 for a coroutine
     waited_seconds: float = 0.0  # for connections, in total
     steps_deadline: float = math.inf
-    """After this time, plus `waited_seconds`, a resumable task begins no step. Its first step sets it."""
+    """After this time, plus `waited_seconds`, a resumable task begins no step. Only an explicit timeout sets it."""
     is_waiting: bool = False
     is_overdue: bool = False
     has_child: bool = False

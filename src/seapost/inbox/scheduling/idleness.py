@@ -40,7 +40,7 @@ class Idleness:
         return monotonic() < self._exhausted_until
 
     def observe(self, transactions: Sequence[RunningTransaction], *, is_starved: bool) -> None:
-        """Take one sample; `is_starved` says that events are waiting for a connection."""
+        """Take one sample; `is_starved` says that events wait for a connection, or that every slot has a hung call."""
         idle = [one for one in transactions if _is_idle(one)] if is_starved else []
         if 2 * len(idle) <= len(transactions):
             self._samples = max(0, self._samples - 1)
