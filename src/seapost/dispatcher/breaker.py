@@ -140,11 +140,11 @@ class Breaker:
         if not all(map(is_consumer_failure, answers)):
             self.succeeded(epoch)
             return
-        is_unproven = len(claims) == 1 or self._clock() < self._succeeded_at + self._open_seconds
-        self.failed(epoch, lone_retry=is_unproven and all(claim.attempt_number > 1 for claim in claims))
+        may_be_its_fault = len(claims) == 1 or self._clock() < self._succeeded_at + self._open_seconds
+        self.failed(epoch, lone_retry=may_be_its_fault and all(claim.attempt_number > 1 for claim in claims))
 
     def succeeded(self, epoch: int) -> None:
-        """Record a request that the consumer answered."""
+        """Record a request in which at least one outcome was no failure of the consumer."""
         if self._epoch not in {epoch, ~epoch}:
             return
         self.last_request_failed = False

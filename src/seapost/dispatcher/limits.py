@@ -27,7 +27,7 @@ class LimitCheck:
     def __init__(self, context: Context, destination: str, limits: Limits) -> None:
         self._context, self._destination, self._limits = context, destination, limits
         self._sent_numbers: Mapping[str, int] | None = None
-        # An earlier worker may have given keys to jobs that were enqueued without one, and need none any more.
+        # A job may still have a limit key from an earlier deployment. Assume so until the database says otherwise.
         self._queue_has_keys = True
 
     async def allowed(self, connection: delivery.Connection, claims: list[Claim]) -> list[Claim]:

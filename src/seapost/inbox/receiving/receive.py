@@ -13,8 +13,8 @@ These terms come from other modules:
 
 - A *delivery set* is a stored version of the producer's routes, and its *definition* is its content. An inbox that does
   not know the set that a delivery names can ask the dispatcher for it (`directory.py`).
-- A *projection* is an inbox that derives tables from events. The events that it was *offered* and did not apply are
-  stored (`offers.py`). With `is_in_line` it applies one event at a time (`scheduling/serial_queue.py`).
+- A *projection* is an inbox that derives tables from events. It stores those that were delivered (*offered*) but not
+  applied (`offers.py`). With `is_in_line` it applies one event at a time (`scheduling/serial_queue.py`).
 - `prepare` is an optional function that does a handler's slow work before the transaction (`effects/runner.py`).
 - An *owner row* tells other processes that this one is running an event's function (`effects/ownership.py`).
 - A *start record* counts an event's only attempt as failed before it begins, so that a crash cannot cause a second

@@ -1,8 +1,8 @@
 """Chooses where the transactions of an inbox get their connections. `Scheduler` asks once, when it is created.
 
 An inbox with an *adapter* lets a library such as SQLAlchemy or Django open its transactions (`drivers.py`). A
-synchronous adapter is a `Transactions`, and has a fixed number of threads. Any other inbox uses Seapost's own psycopg
-pools, one for synchronous handlers and one for `async def` handlers (`link.py`).
+synchronous adapter is a `Transactions`, and has a fixed number of threads. An inbox without an adapter uses Seapost's
+own pools, one for synchronous handlers and one for `async def` handlers (`link.py`).
 
 A `DecidingInbox`, whose handlers build their own receipts, never inherits the database's default isolation level. It
 reads rows after it has waited for their locks, and only read committed shows it their latest state.

@@ -3,7 +3,8 @@
 Such a function usually waits for another service. Too few calls at once leave a backlog waiting, and too many overload
 the service. So the limit is found by trial, in rounds (DLV-24). It starts at 8. When as many calls as the limit have
 succeeded, it doubles. It halves, but not below 8, if the calls have become slower or fail more often. After that it
-grows by an eighth at most, and only while the calls are about as fast as in the best round.
+grows by an eighth at most, and only while the calls are about as fast as in the best round. It doubles again once it
+has reached twice the limit that overloaded the service.
 
 For example, a service answers in 2 s and can work on 40 calls at once. Under a backlog, the limit goes 8, 16, 32, 64.
 At 64 a call takes 3.2 s, which is more than 1.3 times the best round's 2 s, so the limit returns to 32. It then goes

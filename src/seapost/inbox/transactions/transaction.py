@@ -74,7 +74,7 @@ class HandlerTransaction:
         is_committing: only the commit is left.
         is_aborted: no further step starts. The scheduler sets it, and interrupts the step in progress.
         known: receipts of the events that were applied before.
-        results: by position: None or the answer for an applied event, else why it has no receipt.
+        results: by position: None if applied, the acknowledgement if the handler built its receipt, else the error.
         durations: seconds that each handler took, by position.
         unshared_position: position of a handler that needs a transaction of its own, and `unshared_reason` why.
         callback_error: what a commit callback raised.
