@@ -187,8 +187,8 @@ test-oldest-celery: venv build/oldest-celery/.installed ##verify Run Celery's ta
 		$(addprefix tests/django_tasks/test_celery_,tasks.py relay.py brokers.py batches.py callers.py)
 
 test-oldest-django: venv build/oldest-django/.installed ##verify Run a selection on the oldest Django, with the backport of its tasks (FULL=1)
-	@$(call with_oldest,django,django) -n $(WORKERS) -m 'not alone' --sample=$(if $(FULL),behaviours,tests) $(PYTEST_ARGS) \
-		$(DJANGO_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(DJANGO_IF_FULL)))
+	@$(call with_oldest,django,django) -n $(WORKERS) -m 'not alone$(if $(FULL),, and not scenario)' \
+		--sample=$(if $(FULL),behaviours,tests) $(PYTEST_ARGS) $(DJANGO_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(DJANGO_IF_FULL)))
 
 test-install: venv $(TWINE)/.installed ##verify Build dist/, install each project outside the checkout, and run its main job (FULL=1 adds sdists and git URLs)
 	@.ci/install

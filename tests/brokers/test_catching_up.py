@@ -85,6 +85,7 @@ def stream(request, database_server, tmp_path, monkeypatch):
             service.close()
 
 
+@pytest.mark.scenario
 async def test_a_backlog_is_no_gap_and_a_loss_is_one(stream):
     """The first message's manifest or event stays unread for three times `gap_seconds`. Heartbeats never stop."""
     shop, books = await stream.producer(), await stream.subscriber(gap_seconds=GAP_SECONDS, batch_size=1)

@@ -93,6 +93,7 @@ def test_seapost_continues_generations_ordered_keys_delays_and_webhooks(release)
             connection.execute(real_clock)
 
 
+@pytest.mark.slow
 def test_orbit_continues_a_cleaned_journal(release):
     """The watermark and the retention policy stay, no sequence is reused, and a lagging subscriber skips nothing."""
     journal = "select array(select sequence from orbit.result_events order by 1)"

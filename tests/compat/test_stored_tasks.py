@@ -75,6 +75,7 @@ def test_stored_results_read_as_they_did_and_unfinished_tasks_get_theirs(release
         }
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not find_spec("django.tasks"), reason="the backport's tasks cannot be pickled")
 @pytest.mark.parametrize("release", since("0.8.0"))
 def test_pickled_results_load(release):

@@ -105,6 +105,7 @@ async def check(rig, words, expected, state):
     return claims
 
 
+@pytest.mark.scenario(cases=3)
 async def test_each_act_affects_only_its_own_event(rig):
     """The act occurs twice in what would be one transaction; later events find the connections unchanged."""
     for word, (_, outcome) in ACTS.items():

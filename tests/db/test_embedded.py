@@ -83,6 +83,7 @@ def test_a_running_server_is_adopted(directory: Path) -> None:
         assert second.dsn("other").replace("other", "postgres") == first.dsn()
 
 
+@pytest.mark.scenario
 def test_processes_that_start_together_share_a_new_database(directory: Path) -> None:
     """A lock on the template holds each back until all have found the database missing."""
     waiting = "query ~ '^create database' and wait_event_type = 'Lock'"
@@ -154,6 +155,7 @@ def test_a_directory_with_other_contents_is_left_alone(directory: Path, names: l
     assert (sorted(path.name for path in data.iterdir()), data.stat().st_uid) == (names, os.geteuid())
 
 
+@pytest.mark.scenario
 def test_a_drill_clears_away_only_abandoned_servers(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A drill in another PID namespace looks dead by its name, and so does a folder that merely has such a name."""
     monkeypatch.setattr("tempfile.tempdir", str(directory))
@@ -193,6 +195,7 @@ def test_the_server_ends_with_its_process(directory: Path) -> None:
     assert EmbeddedServer(directory / "data").process_id is None
 
 
+@pytest.mark.scenario
 def test_the_last_process_that_leaves_stops_the_server(directory: Path) -> None:
     """Processes that come and go together start one server, and only the last of them stops it."""
     code = (
@@ -252,6 +255,7 @@ def test_a_private_folder_is_refused_for_root(directory: Path) -> None:
         EmbeddedServer(private / "data").start()
 
 
+@pytest.mark.scenario
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root runs the server as another user")
 def test_programs_in_a_private_folder_are_copied_for_root(
     directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -76,6 +76,7 @@ async def test_the_check_has_an_asynchronous_twin(database: TestDatabase, empty_
         await check_schema_async(await empty_database.connect_async())
 
 
+@pytest.mark.scenario
 def test_guard_levels_switch_both_ways(empty_database: TestDatabase) -> None:
     """Asking for a guard level sets it, asking again changes nothing, and None leaves it."""
     assert migrate(empty_database.dsn, guards="strict").guard_level == GuardLevel.STRICT

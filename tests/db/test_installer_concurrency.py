@@ -30,6 +30,7 @@ def _all_at_once(database: TestDatabase) -> list[MigrationReport]:
         return [future.result() for future in [pool.submit(run) for _ in range(RUNNERS)]]
 
 
+@pytest.mark.slow
 @pytest.mark.req("F62")
 def test_of_eight_installers_one_works(empty_database: TestDatabase) -> None:
     """Started together on an empty database, one installs and seven find the work done."""

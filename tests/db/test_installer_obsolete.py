@@ -142,6 +142,7 @@ def test_a_users_dependent_view_stops_the_drop(site, sql_files):
     assert objects() == {"fake.old_successor()"}
 
 
+@pytest.mark.scenario
 async def test_doctor_tells_an_obsolete_function_from_a_foreign_one(database):
     """Release 0.3.0 left deleted functions behind. The auditor sees a warning until they are dropped."""
     database.connect(autocommit=True).execute(f"{LEFT_BY_0_3}; create view seapost.mine as select 1")
@@ -158,6 +159,7 @@ async def test_doctor_tells_an_obsolete_function_from_a_foreign_one(database):
     assert await findings() == {"view mine": "drift"}
 
 
+@pytest.mark.scenario
 async def test_doctor_expects_a_table_and_column_only_until_their_post_migration(database):
     """Afterwards they are drift. A session that has claimed before the column goes can claim on."""
     owner = database.connect(autocommit=True)

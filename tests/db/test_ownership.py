@@ -131,6 +131,7 @@ def test_a_plain_owner_purges_old_events(database_server):
         assert Retention(kernel.connection, actor="tester").remove("event").left == 4
 
 
+@pytest.mark.scenario
 def test_a_plain_owner_runs_orbit(database_server, tmp_path):
     """When a superuser restores it without owners, the database owner gets the schema back."""
     with owned_databases(database_server, 2) as (own, copy):

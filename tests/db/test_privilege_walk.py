@@ -50,6 +50,7 @@ def test_the_server_says_what_the_manifest_declares(walked: tuple[Kernel, Snapsh
     assert (role == STRANGER) == (declared == set())
 
 
+@pytest.mark.scenario(cases=4)
 @pytest.mark.req("SEC-01", "SEC-02", "SEC-03", "SEC-04", "SEC-06", "SEC-18", "NEG-48")
 @pytest.mark.parametrize("role", [*ROLES, STRANGER])
 def test_the_server_lets_happen_what_the_manifest_declares(walked: tuple[Kernel, Snapshot], role: str) -> None:

@@ -80,6 +80,7 @@ class Line:
             self.retry(other, UNTRIED, timedelta())
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize("commits", [True, False], ids=["committed", "rolled back"])
 @pytest.mark.parametrize(
     ("acts", "expected"),

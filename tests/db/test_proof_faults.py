@@ -143,6 +143,7 @@ def _compare(kernel: Kernel) -> ProofComparison:
     return compare(kernel.connection, kit.accounts("2"))
 
 
+@pytest.mark.scenario
 @pytest.mark.req("ORD-05", "ORD-12")
 def test_no_random_fault_passes_a_proof(database: TestDatabase, kernel: Kernel) -> None:
     """Whatever row a proof stands on is dropped, doubled or altered in one column: it is noticed."""

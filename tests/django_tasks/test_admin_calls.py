@@ -124,6 +124,7 @@ RELAYED = """
 """
 
 
+@pytest.mark.slow
 def test_staff_follow_a_call_from_a_search_to_its_value_hook_and_retirement(site):
     """A run of Celery's that asked for a retry has not succeeded. Values need the permission for payloads."""
     modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": SET_UP + TESTS}

@@ -1,5 +1,7 @@
 """Deliveries in Django's admin, on every supported Django."""
 
+import pytest
+
 SETTINGS = """
 INSTALLED_APPS += [f"django.contrib.{one}" for one in ("admin", "auth", "contenttypes", "sessions", "messages")]
 INSTALLED_APPS += ["seapost.django.admin"]
@@ -133,6 +135,7 @@ def test_staff_see_and_change_only_what_they_are_permitted_to(site):
     assert "Ran 2 tests" in site.manage("test", "jobs")
 
 
+@pytest.mark.slow
 def test_the_projects_commands_are_unaffected(site):
     """The model has no table."""
     site.write(SETTINGS, urls=URLS)

@@ -120,6 +120,7 @@ class Narrowing(TransactionTestCase):
 """
 
 
+@pytest.mark.slow
 def test_staff_find_one_task_and_retry_only_that(site):
     """By ID or by text, also in Celery's tasks; never by a masked value, nor without the permission to read it."""
     modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": TESTS}
@@ -129,6 +130,7 @@ def test_staff_find_one_task_and_retry_only_that(site):
     assert '"console.payload_viewed", "logger": "seapost.console", "actor": "ada", "event_ids"' in output
 
 
+@pytest.mark.slow
 def test_the_database_skips_only_jobs_that_cannot_match(site):
     """Few of the 39 are masked, and the count of those that could not be searched gives no secret away."""
     modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": TESTS}

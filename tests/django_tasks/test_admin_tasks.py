@@ -103,6 +103,7 @@ TESTS = r"""
 """
 
 
+@pytest.mark.slow
 def test_staff_see_how_their_tasks_are_doing(site):
     """They follow each figure, find jobs by name without the permission for payloads, and cancel one."""
     site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=calls.SET_UP + TESTS)

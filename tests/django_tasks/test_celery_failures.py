@@ -159,6 +159,7 @@ def reset(user, password): pass
 """
 
 
+@pytest.mark.slow
 def test_masking_needs_no_import_by_the_tasks_name(site):
     """The command has imported neither module. Without `masked_fields`, an unknown task shows its arguments."""
     modules = {"tasks": NAMED.format("discovered"), "more": NAMED.format("listed")}

@@ -50,6 +50,7 @@ def store(site, calls, settings):
     site.manage("shell", "-c", ENQUEUE + calls)
 
 
+@pytest.mark.slow
 def test_a_backlog_holds_up_no_other_queue_or_priority(site, tmp_path):
     """Nor does one from before the upgrade. All of them reach the broker."""
     with redis(tmp_path, port := free_port()):
@@ -61,6 +62,7 @@ def test_a_backlog_holds_up_no_other_queue_or_priority(site, tmp_path):
     assert states.fetchall() == [("acknowledged", 2 * BACKLOG + 3)]
 
 
+@pytest.mark.scenario
 def test_the_queues_of_the_settings_share_no_lane_and_are_no_tenants(site):
     """Six queues have ten priorities each."""
     store(site, EACH_PRIORITY, "CELERY_BROKER_URL = 'memory://'\n" + QUEUES)

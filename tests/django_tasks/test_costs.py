@@ -98,6 +98,7 @@ class Costs(TransactionTestCase):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.req("DJG-07")
 def test_a_project_s_own_tests(site):
     """Each starts with the project's routes, and without the jobs of another."""

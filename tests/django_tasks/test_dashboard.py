@@ -142,6 +142,7 @@ def test_a_dashboard_is_added_changed_and_rolled_back(shop):
     assert _column(shop, "select cents from sales_2") == [1, 2, 3, 4, 5]
 
 
+@pytest.mark.scenario
 def test_one_refusal_names_every_class_whose_producer_would_change(site):
     """Also one that the projection does not handle. Naming the producer ends it, as does the guide's route."""
     other = REFUNDED + "application.event(Refunded)"

@@ -83,6 +83,7 @@ ENQUEUE = "from jobs.lazy import sync; [sync.enqueue(name) for name in 'abcd']"
 STATES = "select status, count(*) from seapost.outbox_deliveries group by 1"
 
 
+@pytest.mark.slow
 @pytest.mark.req("TSK-32")
 def test_a_project_s_own_tests_see_keys_refusals_and_snoozes(site):
     """A job's arguments give one key by position, by name and by default, and so do its failure task's."""

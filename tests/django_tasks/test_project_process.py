@@ -3,6 +3,8 @@
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.django_tasks import test_admin_pages as admin
 from tests.django_tasks.test_task_results import SETTINGS
 from tests.kit.commands import Running, finished
@@ -48,6 +50,7 @@ def test_a_web_process_loads_no_part_of_a_worker(site):
     assert not loaded & {"dispatcher", "database.installer", "projections", "upkeep", "prometheus_client"}
 
 
+@pytest.mark.slow
 def test_migrate_loads_no_feature_that_the_project_lacks(site):
     """It reads each SQL file once. A projection that is not registered is still named, even without a route."""
     settings = "INSTALLED_APPS = ['seapost.django', 'jobs']" + SETTINGS

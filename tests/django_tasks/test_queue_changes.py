@@ -14,6 +14,7 @@ SETTINGS = "TASKS = {{'default': {{'BACKEND': 'seapost.django.tasks.SeapostBacke
 TASK = "from django.tasks import task\n@task(queue_name={!r})\ndef export(): pass"
 
 
+@pytest.mark.slow
 def test_a_queue_that_has_left_the_settings_needs_attention_only_for_its_backlog(site):
     """The newer site still enqueues after the rollback. Its task runs once the queue is listed again."""
 

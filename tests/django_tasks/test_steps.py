@@ -201,6 +201,7 @@ print(found.status, len(found.errors))
 """
 
 
+@pytest.mark.slow
 def test_steps_in_a_projects_tests(site):
     """In a `TestCase` and a `TransactionTestCase`."""
     site.write(SETTINGS + admin.SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)

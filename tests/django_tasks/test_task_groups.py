@@ -82,6 +82,7 @@ class Transactions(TransactionTestCase):
 """
 
 
+@pytest.mark.slow
 def test_groups_in_a_project_s_own_tests(site):
     """In both kinds of test case."""
     site.write(SETTINGS, tests=TESTS)

@@ -114,6 +114,7 @@ def ran(site, queue, number):
     return path.read_text().split()
 
 
+@pytest.mark.slow
 def test_run_until_idle_follows_the_priorities(site):
     """In both kinds of queue and of test case."""
     schedule = "OPTIONS['SCHEDULES'] = {'jobs.tasks.urgent': '@yearly'}"

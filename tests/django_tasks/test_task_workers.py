@@ -105,6 +105,7 @@ def test_a_new_task_needs_no_route_and_waits_for_a_worker_that_has_it(site):
         eventually_row(connection, ACKNOWLEDGED, [2], deadline_seconds=60)
 
 
+@pytest.mark.slow
 def test_status_prints_every_command_for_manage_py(site):
     """Before the first `migrate` of the routes, and for a paused queue."""
     site.write(SETTINGS, tasks=TASKS)

@@ -27,8 +27,8 @@ ELSEWHERE: Final = {
 }
 FROM_NOTHING: Final = [
     *(DOCS / f"{name}.md" for name in ("events/first-event", "orbit/tutorial", "oceanway/tutorial")),
-    ROOT / "examples/any_language/README.md",
 ]
+ANY_LANGUAGE: Final = ROOT / "examples/any_language/README.md"
 BACKUP: Final = DOCS / "operations" / "backup.md"
 PAGES: Final = sorted(set(pages_with_code()) - {*ELSEWHERE, *FROM_NOTHING, BACKUP})
 
@@ -45,6 +45,7 @@ def _name(page: Path) -> str:
     return str(page.relative_to(ROOT).with_suffix("")).removeprefix("docs/")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES, ids=_name)
 def test_a_page_runs_against_a_producers_database(page: Path, folder: Path, database: TestDatabase) -> None:
     """Every marked block of the page runs, in order, in a database that routes `order.placed@1` to billing."""
@@ -58,7 +59,7 @@ def test_a_page_runs_against_a_producers_database(page: Path, folder: Path, data
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("page", FROM_NOTHING, ids=_name)
+@pytest.mark.parametrize("page", [*FROM_NOTHING, pytest.param(ANY_LANGUAGE, marks=pytest.mark.scenario)], ids=_name)
 def test_a_tutorial_runs_from_nothing(page: Path, folder: Path) -> None:
     """Starting in an empty folder, the tutorial's commands give the results that it describes."""
     with PageRun(page, folder) as run:

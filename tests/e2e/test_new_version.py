@@ -171,6 +171,7 @@ def test_one_command_switches_readers_and_routes_and_a_rollback_returns(site: Si
     assert site.total("2") == 1484
 
 
+@pytest.mark.scenario(cases=1)
 def test_a_first_version_is_named_by_migrate_and_set_up_by_the_command(site: Site) -> None:
     """It gets the events from before its route, and those that wait for a worker."""
     (site.folder / "sums.py").write_text(VIEWS.replace('"totals"', '"sums"').replace("lines_", "lines_s"))

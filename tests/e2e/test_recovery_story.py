@@ -131,6 +131,7 @@ def effects(shop, table):
         return sorted(number for (number,) in connection.execute(f"table public.{table}"))
 
 
+@pytest.mark.slow
 def test_the_commands_preview_confirm_and_report(folder, database, strict_database, lean_kernel):
     """Nothing changes without a case and a confirmation, and every command answers in JSON."""
     env = {"SEAPOST_DATABASE_DSN": database.dsn, "SEAPOST_DATABASE_ROLE": "seapost_operator"}

@@ -56,6 +56,7 @@ def test_a_followed_version_gets_undelivered_types_in_order(site: Site) -> None:
     assert lines(site, "2") == [500, -20, 7]
 
 
+@pytest.mark.scenario
 def test_the_follow_command_fetches_undelivered_types(site: Site) -> None:
     """So a shadow that is built days ahead stays current, and in order."""
     site.run("projection register views:second --consumer")
@@ -69,6 +70,7 @@ def test_the_follow_command_fetches_undelivered_types(site: Site) -> None:
     assert lines(site, "2") == [500, -20, 7]
 
 
+@pytest.mark.scenario
 def test_a_revision_whose_event_is_delayed_is_not_waived(site: Site) -> None:
     """Only the producer knows of that event. A revision that never existed is waived beside it."""
     waive = "projection waive views:first --consumer --case INC-1 --revision"
@@ -87,6 +89,7 @@ def test_a_revision_whose_event_is_delayed_is_not_waived(site: Site) -> None:
     deliver(site, "1", 507)
 
 
+@pytest.mark.scenario
 def test_events_that_the_producer_has_lost_are_named_and_kept_or_dropped(site: Site) -> None:
     """The version that applied one may keep it, and a new version may go without it."""
     site.append(Placed(cents=7), "b")
@@ -134,6 +137,7 @@ def test_a_restored_producer_fails_the_proof_although_nobody_reconciled(
         database_server.drop(restored.shop)
 
 
+@pytest.mark.scenario
 def test_status_doubts_a_version_whose_routes_were_applied_after_a_restore(
     site: Site, database_server: DatabaseServer
 ) -> None:
@@ -180,6 +184,7 @@ def test_a_producer_that_has_lost_every_event_is_doubted_and_then_fails_the_proo
     assert site.total("2") == (None if evidence == "reconciled" else 7)
 
 
+@pytest.mark.scenario
 def test_a_projection_passes_over_the_revisions_that_a_restored_producer_skips(site: Site) -> None:
     """Only the types that it does not get jump ahead, in old and new aggregates. A missing revision stays a gap."""
     deliver(site, "1", 500)
@@ -205,6 +210,7 @@ def test_a_projection_passes_over_the_revisions_that_a_restored_producer_skips(s
     assert "shop/order/a/1004" in site.run("projection prove views:second --consumer", 7)
 
 
+@pytest.mark.scenario
 def test_a_revision_that_a_restored_producer_gave_to_another_type_can_be_waived(site: Site) -> None:
     """The projection was told of a refund there, which is lost. No rebuild would ever fetch the other event."""
     site.append(Refunded(cents=20), "a")
@@ -219,6 +225,7 @@ def test_a_revision_that_a_restored_producer_gave_to_another_type_can_be_waived(
     assert site.total("2") == 507
 
 
+@pytest.mark.scenario
 def test_an_unnamed_database_with_the_same_producer_name_fails_no_proof(
     site: Site, database_server: DatabaseServer
 ) -> None:
@@ -255,6 +262,7 @@ def test_a_cutover_names_a_producer_that_the_settings_do_not(site: Site) -> None
     assert "has delivered" not in site.run("projection cutover views:second --consumer --producer till")
 
 
+@pytest.mark.scenario
 def test_a_rollback_names_the_event_that_the_old_version_rejects(site: Site) -> None:
     """It was delivered to that version, so only the cutover's own catching up meets it. The waiver is the way out."""
     with site.serving("first.inbox"):
@@ -274,6 +282,7 @@ def test_a_rollback_names_the_event_that_the_old_version_rejects(site: Site) -> 
     assert (site.versions(), site.total("1")) == (("1", "1"), 500)
 
 
+@pytest.mark.scenario
 def test_legacy_rows_that_the_producer_set_aside_count_until_they_are_waived(site: Site) -> None:
     """As they do in one database. A row of another type does not, and a later row needs another waiver."""
 

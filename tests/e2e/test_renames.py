@@ -44,6 +44,7 @@ def test_migrate_fails_until_the_producer_name_is_kept(database, module, tmp_pat
         assert (done.code, text in done.stdout + done.stderr) == (code, True), done.stdout + done.stderr
 
 
+@pytest.mark.scenario
 def test_dev_waits_until_the_producer_name_is_kept(database, module):
     """It starts after the edit that it asked for."""
     module.write_text(MODULE.format('"store"'))

@@ -107,6 +107,7 @@ async def test_an_unordered_destination_is_reported_but_not_held(site, monkeypat
     assert sorted(site.applied()) == ["a1", "a2", "a3", "a4"]
 
 
+@pytest.mark.scenario
 async def test_only_a_complete_reconciliation_releases_the_hold(site):
     """Neither a filter nor a plain resume does, and a full queue does not stall the job."""
     first, _ = await site.lose(site.consumer, "a1", "a2")
@@ -120,6 +121,7 @@ async def test_only_a_complete_reconciliation_releases_the_hold(site):
     assert site.applied() == ["a1", "a2", "a3", "a4"]
 
 
+@pytest.mark.slow
 async def test_events_that_overtook_lost_ones_are_reported(site):
     """Only the key that got a later revision is named. The consumer's schema may be older than the outbox's."""
     await site.lose(site.consumer, "a1", "b1")

@@ -61,6 +61,7 @@ async def test_a_waiting_call_ends_at_once(database, column):
     export.using(unique=1).enqueue(connection)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("then", ["goes on", "raises", "rejects", "skips", "raises after the step", "has closed"])
 def test_a_running_call_ends_after_its_step(database, sessions, column, caplog, then):
     """The button may also delete the task's input. It locks the row that the step writes, and waits for no step."""

@@ -80,6 +80,7 @@ def test_the_wait_of_a_follow_up_is_no_latency(database, waiting, column):
     assert column("select latency from seapost.destination_activity") == [{"0": 1}]
 
 
+@pytest.mark.slow
 def test_retention_keeps_the_members_until_their_follow_up_has_ended(database, waiting, column):
     """Also while it is in quarantine. A group without a follow-up keeps them while one waits."""
     clock, connection, jobs = Clock(waiting.connection), waiting.connection, waiting.jobs

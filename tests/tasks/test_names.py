@@ -86,6 +86,7 @@ def test_one_task_is_retired_and_another_retried(database, shop, cli, column):
     ]
 
 
+@pytest.mark.scenario
 async def test_lists_searches_and_jobs_select_the_same(database, shop, monkeypatch):
     """For each kind of task and for events, also in a backlog that takes several scans."""
     monkeypatch.setattr(deliveries, "PAGE_SCAN", 2)

@@ -82,6 +82,7 @@ async def test_a_graceful_stop_writes_every_receipt(database, column):
     assert len(ended) < 3_000
 
 
+@pytest.mark.scenario
 @pytest.mark.req("TSK-08")
 async def test_large_values_that_wait_for_the_database_hold_calls_back(database, column):
     """A lock stands in for a slow database. Afterwards, no statement has all of them either."""

@@ -114,6 +114,7 @@ def test_a_replay_of_retired_calls_does_the_same(database):
     assert (command(database, "destination", "replay", QUEUE, "--undelivered"), clicks.run()) == (0, [2, 3, 4, 5])
 
 
+@pytest.mark.scenario
 async def test_the_console_names_a_call_only_if_it_alone_is_ticked(database):
     """A second "Retry all" may find just one earlier call, and must not take that for a choice."""
     clicks = await asyncio.to_thread(Clicks, database)

@@ -85,6 +85,7 @@ def test_a_snooze_waits_as_asked_and_uses_no_attempt(database, column, is_atomic
     assert column("select text from note") == ["polled"] * is_atomic
 
 
+@pytest.mark.scenario
 def test_snoozing_slows_down_and_then_ends(database, column):
     """The test sets the number of starts. A wait that has passed already is no mistake."""
     provider = Provider(database, seconds=-1)
@@ -117,6 +118,7 @@ def test_the_next_scheduled_run_does_not_retire_one_that_snoozes(database, colum
     assert (set(column("select status from seapost.outbox_deliveries")), provider.failures) == ({"acknowledged"}, [])
 
 
+@pytest.mark.slow
 @pytest.mark.req("TSK-33")
 def test_a_snoozing_job_is_neither_late_nor_failed(database, tmp_path):
     """However long ago it was enqueued."""

@@ -62,6 +62,7 @@ class Loader:
             await eventually_async(lambda: not column(UNFINISHED), deadline_seconds=30)
 
 
+@pytest.mark.slow
 async def test_stops_use_no_attempt_and_keep_the_place_in_the_queue(database, column, caplog):
     """Even with one attempt, and more often than a call that is cut off may keep its place."""
     loader = Loader(database, 8, max_attempts=1)

@@ -111,6 +111,7 @@ for left in map(int, steps):
 """
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RET-05", "F68")
 def test_an_export_that_is_killed_anywhere_is_gone_on_with(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path

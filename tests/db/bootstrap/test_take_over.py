@@ -25,6 +25,7 @@ STATES = """select e.aggregate_revision, d.destination, d.status
 from seapost.outbox_deliveries as d join seapost.outbox_events as e using (event_id) order by 1, 2"""
 
 
+@pytest.mark.slow
 @pytest.mark.req("BOOT-02", "BOOT-03", "BOOT-04", "BOOT-05", "BOOT-06", "BOOT-07", "BOOT-08")
 @pytest.mark.req("TST-36", "NEG-39", "AMB-02", "REF-56", "F66")
 def test_every_row_ends_in_its_place(each_guard_database: TestDatabase) -> None:

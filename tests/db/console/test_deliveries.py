@@ -129,6 +129,7 @@ async def test_the_list_filters_pages_and_groups(database, lean_kernel, monkeypa
     assert command(*arguments, "--groups", "--json", folder=tmp_path).document["groups"][0]["count"] == 2
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RTY-06", "RTY-07", "DST-02")
 async def test_an_action_changes_only_what_was_previewed(database, lean_kernel):
     """Not another cause, another destination, an unticked row, or a delivery that came to match later."""

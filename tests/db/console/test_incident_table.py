@@ -118,6 +118,7 @@ def check_alerts(samples, folder):
     assert done.returncode == 0, (done.stdout + done.stderr).decode()
 
 
+@pytest.mark.slow
 async def test_every_surface_names_each_incident(database, lean_kernel, tmp_path):
     """The overview is a table with trouble first, and the list groups by the same causes."""
     event_id = await stage(database, lean_kernel)

@@ -32,6 +32,7 @@ def linked_jobs(page, own):
     return {one[-36:] for one in links(page) if re.fullmatch(r"/events/[\w-]{36}", one)} - {str(own)}
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("TSK-41")
 @pytest.mark.parametrize("state", ["new", "retrying", "running", "interrupted"])
 async def test_cancel_ends_a_job_and_is_audited_once(database, jobs, state):

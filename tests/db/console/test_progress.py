@@ -37,6 +37,7 @@ def loading(database):
         return jobs, load, str(load.enqueue(connection))
 
 
+@pytest.mark.slow
 async def test_a_paused_call_waits_with_its_masked_place(database, loading):
     """Nothing calls it retrying or failed, and only a reader of payloads sees the place."""
     (jobs, load, call), connection = loading, database.connect(autocommit=True)

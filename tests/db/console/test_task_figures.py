@@ -68,6 +68,7 @@ def shop(database):
     return jobs, send, charge, flaky, repaired
 
 
+@pytest.mark.slow
 async def test_each_figure_opens_its_jobs(database, shop):
     """Before and after a heartbeat has counted the successes. Another queue has a task of the same name."""
     (jobs, send, charge, flaky, _), mail, browser = shop, seapost.Queue("mail"), console(database, actions=True)

@@ -51,6 +51,7 @@ async def test_recovery_waits_for_one_lease_period(database, monkeypatch, outage
             await context.pool.drain()
             with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
                 await recoverer(context, 60).run_once()
+            await context.pool.wait()  # a connection that opens during the reset would be read-only, and miss the drain
             admin.execute(f'alter database "{database.name}" reset default_transaction_read_only')
             await context.pool.drain()
         assert await recoverer(context, 60).run_once() == 0

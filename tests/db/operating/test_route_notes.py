@@ -61,6 +61,7 @@ async def test_the_events_of_a_site_that_still_has_a_removed_route_are_noted_for
     assert await notes(database) == []
 
 
+@pytest.mark.scenario
 async def test_a_moved_backlog_keeps_its_delays_and_repeats_nothing(strict_database, tmp_path):
     """One event is acknowledged, one applied without that, one quarantined, one waiting, and two are delayed."""
     database, kernel = strict_database, Kernel(strict_database.connect(autocommit=True))
@@ -160,6 +161,7 @@ def test_appends_are_marked_only_for_a_route_that_can_miss_events(database, rele
     assert Kernel(database.connect(autocommit=True)).value(marks) == (3 if is_marked else 0)
 
 
+@pytest.mark.scenario
 async def test_a_restore_hides_no_missed_event(database, empty_database, tmp_path):
     """In the copy, the new code's marks and the old code's events have one transaction ID."""
     apply(database, shop("stock", "billing"))

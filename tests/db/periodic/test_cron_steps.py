@@ -69,6 +69,7 @@ def test_a_step_up_to_the_size_of_its_field_is_right(expression, hours):
     assert cron.after(first) - first == timedelta(hours=hours)
 
 
+@pytest.mark.scenario
 async def test_a_stored_schedule_with_such_a_step_opens_and_runs(database, clock, tmp_path):  # noqa: F811
     """Release 0.14.0 stored it. Its missed runs follow it, at each full hour."""
     database.route(shop())

@@ -126,6 +126,7 @@ async def test_a_year_has_flat_storage_and_leaves_no_expired_text(database, lean
     assert tables_with(kernel.connection, "secret") == tables_with(consumer.connection, "secret") == set()
 
 
+@pytest.mark.scenario
 async def test_what_must_stay_keeps_no_neighbour_and_is_named(each_guard_database):
     """In one wide partition. Each is still deliverable long after the horizon, and is deleted in the end."""
     database = each_guard_database
@@ -327,6 +328,7 @@ def test_a_projection_elsewhere_is_refused_if_its_producer_deletes(database, lea
     assert Kernel(remote.connect(autocommit=True)).count("projection_version") == 0
 
 
+@pytest.mark.scenario
 def test_archiving_takes_over_again(database, lean_kernel, tmp_path):
     """`keep_days` never deletes without an archive, also after the other policy was in force."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)

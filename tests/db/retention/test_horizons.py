@@ -116,6 +116,7 @@ def test_a_late_delivery_can_be_repeated_after_a_restore(site):
     assert site.kernel.count("late_delivery") == 0
 
 
+@pytest.mark.scenario
 def test_the_outbox_knows_a_horizon_that_is_ahead_of_its_own(site):
     """A legal hold keeps the outbox's index. An append below the consumer's horizon is refused all the same."""
     site.deliver()

@@ -172,6 +172,7 @@ def test_an_expired_receipt_never_makes_an_event_new(database, lean_kernel):
     assert kernel.value(compare, *event) == "expired"
 
 
+@pytest.mark.slow
 def test_a_damaged_archive_stops_the_purge(database, lean_kernel, tmp_path):
     """The command reports it and purges nothing. Once the file is repaired, the next pass finishes the work."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)

@@ -115,6 +115,7 @@ def prepared(kernel: Kernel) -> Clock:
     return clock
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F71")
 def test_an_unfinished_split_disturbs_nobody(database: TestDatabase, lean_kernel: Kernel) -> None:
     """Events beyond its bound are stored and found, also by a role that may call no function. `doctor` is silent."""

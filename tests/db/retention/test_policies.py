@@ -16,6 +16,7 @@ from tests.kit.redelivery import archive_all
 pytestmark = pytest.mark.req("RET-05")
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("way", ["maintain", "the default period", "retention set", "an earlier archive"])
 def test_only_a_command_ends_a_policy_that_keeps_events(database, lean_kernel, tmp_path, way):
     """However it was stored. The refusal names the command, and deletes nothing."""

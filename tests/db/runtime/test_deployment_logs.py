@@ -36,6 +36,7 @@ def records(text):
     return [json.loads(line) for line in text.splitlines() if line.startswith("{")]
 
 
+@pytest.mark.slow
 def test_the_functions_log_their_changes(empty_database, capsys):
     """The records have the numbers and versions that the database has."""
     logging.configure()

@@ -63,6 +63,7 @@ async def observe(database, site):
     return (await runtime.Operator(settings=site.settings()).status("hooks")).diagnoses["hooks"], late, failing
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ordered", [False, True])
 async def test_dead_endpoints_get_a_warning_that_names_them(database, clock, ordered, tmp_path):
     """Also when no other event has been sent for an hour, and when their later events wait for their keys."""
@@ -82,6 +83,7 @@ async def test_dead_endpoints_get_a_warning_that_names_them(database, clock, ord
     assert listed == {"dead": "http-404", None: "no_endpoint"}
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(("cause", "advice"), [("unreachable", "could not connect"), ("timeout", "in time")])
 async def test_what_waits_for_a_dead_endpoint_has_its_cause(database, clock, cause, advice):
     """Also a delivery that was never sent, because the circuit breaker is open. It uses no attempt."""

@@ -104,6 +104,7 @@ async def finish(seen, number):
     await eventually_async(lambda: not seen.calls, what="the end of the slow calls")
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("transport", TRANSPORTS)
 async def test_a_quick_event_passes_slow_ones(database, tmp_path, transport):
     """More slow calls than there are lanes, and than the receiver's `concurrency_max`."""

@@ -124,6 +124,7 @@ def test_a_dump_is_held_until_an_operator_answers(production, load, capsys):
     assert (claims(loaded), migrate(loaded.dsn).hold) == ([2, 2], None)
 
 
+@pytest.mark.slow
 def test_a_copy_delivers_only_new_events_and_no_webhook(production, load, capsys):
     """A dump of the copy needs no answer, unless the copy has become production."""
     copy = load(production)
@@ -140,6 +141,7 @@ def test_a_copy_delivers_only_new_events_and_no_webhook(production, load, capsys
     assert hold(load(copy)) == "loaded"
 
 
+@pytest.mark.scenario
 def test_status_and_doctor_say_that_a_paused_webhook_is_a_copys(production, capsys, monkeypatch):
     """Production's pause has no such warning. Under `manage.py`, each command is shown as it is typed there."""
     monkeypatch.setitem(sys.modules, "seapost.django.apps", None)
@@ -209,6 +211,7 @@ async def test_a_running_worker_logs_the_command_and_needs_no_restart(production
     assert kernel.count("inbox_receipt") == (2 if role == "production" else 1)
 
 
+@pytest.mark.scenario
 def test_a_template_a_rewrite_and_an_unused_fixture_are_not_held(database_server, database, load):
     """A fixture stops being one when it owes a delivery or has had a dispatcher."""
     database.route(shop())
@@ -256,6 +259,7 @@ def test_a_dump_over_a_migrated_schema_is_refused(production, strict_database, l
         assert hold(load(mixed)) == "loaded"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("KEY-07")
 def test_each_restore_of_a_backup_starts_above_the_revisions_before_it(production, load):
     """Also for a key with five events a second, one that the backup lacks, and before the answer."""

@@ -110,6 +110,7 @@ def test_a_pool_skips_the_check_that_another_has_just_made(empty_database, monke
         assert [has_checked(first), has_checked(second)] == [True, False]
 
 
+@pytest.mark.scenario
 async def test_a_worker_started_during_a_freeze_waits_for_its_end(database, capsys):
     """The usual start-up calls change nothing and succeed, as do commands that only read."""
     shop, inbox, billed = seapost.Application("shop"), seapost.Inbox("billing"), []

@@ -195,6 +195,7 @@ async def test_republished_history_does_not_put_a_key_on_a_restored_producer_s_b
     assert books.applied() == [1, 2, 5, 6, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.req("STR-07", "DLY-02")
 async def test_a_lost_cancellation_is_a_fork_without_lost_events(stream):
     """The restored producer would publish the event, so the advice says to cancel it again."""

@@ -60,6 +60,7 @@ async def test_a_subscriber_passes_over_a_cancelled_revision(stream, ordered, is
         await books.reaches(*books.values["subscriptions"], state="ok" if ordered else "unordered")
 
 
+@pytest.mark.scenario
 @pytest.mark.req("DLY-02")
 async def test_a_relay_does_not_reveal_the_key_of_a_type_that_it_keeps(stream):
     """It relays only `Changed`."""

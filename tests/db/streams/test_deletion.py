@@ -58,6 +58,7 @@ async def test_a_subscriber_deletes_and_still_takes_a_long_delayed_event(stream)
         assert subscriber.rows(f"select from seapost.{table}") == []
 
 
+@pytest.mark.scenario
 async def test_a_subscriber_keeps_its_receipts_if_a_producer_does_not_say_what_it_owes(stream):
     """As an earlier release does not. Payloads are deleted all the same, and `horizon_days` overrides it."""
     producer, subscriber = await stream.producer(), await stream.subscriber()

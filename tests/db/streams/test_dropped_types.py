@@ -24,6 +24,7 @@ def migrate(service, *events, to=BOOKS, name="books"):
     return [one.split(", which")[0].removeprefix("subscriptions skip ") for one in notes if " skip " in one]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("settings", [{}, {"event_types": ["order.changed", "order.noted"]}])
 async def test_a_dropped_type_is_skipped_until_its_route_returns(stream, settings):
     """What was taken or is appended locally still arrives, and the printed commands bring the rest."""
@@ -53,6 +54,7 @@ async def test_a_dropped_type_is_skipped_until_its_route_returns(stream, setting
         assert books.applied("b") == [7]
 
 
+@pytest.mark.scenario
 async def test_a_type_that_is_still_needed_is_taken(stream):
     """In another version, or by another application. The last route can go too, before any event has come."""
     shop, books = await stream.producer(), await stream.subscriber()

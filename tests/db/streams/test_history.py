@@ -215,6 +215,7 @@ async def test_the_view_of_subscriptions_is_too_cheap_for_jit_compilation(stream
     assert plan["Plan"]["Total Cost"] < 100_000
 
 
+@pytest.mark.scenario
 async def test_an_unknown_start_can_be_given_up(stream):
     """Intake then begins without a restart."""
     shop, books = await stream.producer(), await stream.subscriber(start="now", subscriber="books")
@@ -289,6 +290,7 @@ async def test_a_relay_s_own_unserved_destination_does_not_show_downstream(strea
         await eventually_async(lambda: relay.rows(query) == [([],)], what="no problem to pass on")
 
 
+@pytest.mark.scenario
 async def test_unordered_ends_with_the_producer_s_next_heartbeat(stream):
     """No event is needed."""
     shop, books = await stream.producer(ordered=False), await stream.subscriber()

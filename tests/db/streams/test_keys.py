@@ -91,6 +91,7 @@ async def test_a_paused_destination_gets_a_new_route_s_history_in_order(stream):
     assert (books.applied("new"), books.applied("old")) == ([1, 2, 3], [6, 5, 7])
 
 
+@pytest.mark.scenario
 async def test_two_producers_count_the_revisions_of_a_key_separately(stream):
     """Each one's events arrive in its own order, and none is late."""
     east, west, books = await stream.producer(), await stream.producer(), await stream.subscriber()
@@ -101,6 +102,7 @@ async def test_two_producers_count_the_revisions_of_a_key_separately(stream):
     assert books.applied() == [5, 1, 2, 6, 3]
 
 
+@pytest.mark.scenario
 async def test_a_projection_passes_over_what_its_subscriber_does_not_take(stream):
     """A revision that the stream never carried remains a gap."""
     shop, books = await stream.producer(), await stream.subscriber()
@@ -247,6 +249,7 @@ async def test_a_restored_producer_s_keys_wait_for_an_operator(stream, is_lost_b
     assert books.applied("a") == ([1, 2] if is_lost_branch_last else [1, 3, 4, 2])
 
 
+@pytest.mark.scenario
 async def test_a_producer_restored_from_before_its_first_publication_is_a_fork(stream):
     """It has a new chain, but the name of the one that has gone quiet. That one is not missed afterwards."""
     shop, books = await stream.producer(), await stream.subscriber()

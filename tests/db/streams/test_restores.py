@@ -87,6 +87,7 @@ async def test_a_restored_subscriber_is_never_ok_before_it_has_everything(stream
             assert books.rows("select count(*) from seapost.event") == [(3,)]
 
 
+@pytest.mark.slow
 async def test_a_restart_is_no_restore(stream):
     """Even if the broker has been wiped and the producer has a new branch."""
     shop, books = await stream.producer(), await stream.subscriber()

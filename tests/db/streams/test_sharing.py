@@ -57,6 +57,7 @@ async def test_intake_takes_nothing_while_its_scope_and_the_routes_disagree(stre
             await books.applies(1)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-04")
 async def test_an_expected_producer_that_was_never_heard_is_silent(stream):
     """A producer has the name of its application, unless it sets another."""
@@ -70,6 +71,7 @@ async def test_an_expected_producer_that_was_never_heard_is_silent(stream):
             await books.reaches(state="ok", producers=2)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-05")
 async def test_history_survives_the_rename_of_a_destination(stream):
     """A new subscriber misses it even before the new name has published. A type that lost its route is reported."""

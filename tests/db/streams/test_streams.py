@@ -185,6 +185,7 @@ async def test_a_restored_producer_cannot_close_a_gap_and_an_operator_can_give_i
     assert books.status() == {}
 
 
+@pytest.mark.slow
 @pytest.mark.req("STR-03")
 async def test_a_dismissal_keeps_a_late_arrival_before_its_held_successor(stream):
     """Revision 1 arrives without its manifest just before the gap is given up."""

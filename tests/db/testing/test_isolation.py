@@ -52,6 +52,7 @@ def real(database_server, database):
     database_server.drop(real)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("driver", INBOXES)
 async def test_an_adapter_must_use_the_test_database(database, real, driver):
     """A refusal writes nothing and uses up no attempt. Handlers need no grants on the test's table."""

@@ -218,6 +218,7 @@ def test_a_retry_gets_the_id_of_a_call_that_billed_nothing(api, client, expire, 
         pytest.fail("a billed call was admitted again")
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize(
     ("usage", "is_interim", "error", "cause"),
     [

@@ -46,6 +46,7 @@ def test_the_spent_part_is_owed_until_the_dispute_is_won(api, client):
     assert whole.top_ups - whole.refunds - whole.billed == whole.closing_balance == 70
 
 
+@pytest.mark.scenario
 @pytest.mark.usefixtures("shop")
 def test_open_calls_are_billed_after_a_chargeback(api, client):
     """They were served. A later top-up pays what is owed first."""

@@ -61,6 +61,7 @@ def test_the_last_report_of_a_stream_is_billed(api, client, own_run):
     assert [client.bill(name, wait_seconds=0).total for name in "ab"] == [COST, COST]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-59")
 def test_a_final_report_may_equal_an_interim_one(api, client):
     """It replaces what came between, even a correction. Afterwards it, and no interim one, is the first report."""

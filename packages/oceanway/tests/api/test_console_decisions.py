@@ -86,6 +86,7 @@ async def test_a_mistake_returns_to_its_card(client, stage, ana):
     assert (page.status_code, 'value="2025-02-01"' in page.text) == (400, True)
 
 
+@pytest.mark.scenario
 async def test_a_colleagues_decision_is_named(client, tenant, stage, oceanway, console, ana):
     """Whether it came before the preview or before its confirmation."""
     decided = "Call a was already waived by ben."
@@ -103,6 +104,7 @@ async def test_a_colleagues_decision_is_named(client, tenant, stage, oceanway, c
     assert "Call waived" in await read(ana, "/runs", id=f"ow.api/{tenant}|a")
 
 
+@pytest.mark.scenario
 async def test_a_bulk_decision_takes_exactly_what_it_previewed(client, tenant, stage, oceanway, ana, monkeypatch):
     """Not a later call, one that has become billable, or one whose amount has changed."""
     for name in "ab":

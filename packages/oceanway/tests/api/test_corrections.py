@@ -255,6 +255,7 @@ def test_a_refund_does_not_pay_the_debt_that_its_correction_cancels(api, client,
     assert rows(api, "select action from billing.late_command_result where case_ref = any (%s)", cases) == []
 
 
+@pytest.mark.scenario
 def test_debt_that_a_correction_leaves_is_collected(api, client):
     """It waits only until the ledger has the correction."""
     bill(client, "call", {"a": 10})

@@ -88,6 +88,7 @@ def test_debt_is_exact_although_the_price_does_not_divide_the_payment(api, clien
     assert client.cases() == []
 
 
+@pytest.mark.slow
 def test_a_waiver_returns_the_remainder_that_its_case_includes(api, client, tenant):
     """The ledger's case is for a quantity, so it cannot leave out the billionth that was paid."""
     bill(client, "w", {"a": 10})

@@ -193,6 +193,7 @@ def test_ended_credit_covers_nothing_new(api, client, how):
         assert client.account(name).balance == 0
 
 
+@pytest.mark.scenario
 def test_an_increase_is_paid_or_owed_at_once(api, client):
     """No refund or admission can take the money while the ledger catches up, and the month closes with one cost."""
     names = {f"{own_run}-{amount}": (own_run, amount) for own_run, amount in product((False, True), (60, 130))}
@@ -216,6 +217,7 @@ def test_an_increase_is_paid_or_owed_at_once(api, client):
     assert [client.statement(name, period="2025-02").adjustments for name in names] == [[]] * 4
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-50")
 def test_cancelled_debt_never_reaches_the_ledger_or_is_charged(api, client, tenant):
     """One increase is on its way when it is taken back. The other has a case, which a top-up would cover."""

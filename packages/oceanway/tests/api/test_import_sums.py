@@ -166,6 +166,7 @@ def test_calls_with_only_a_date_stop_only_on_a_day_that_has_others(client, load)
     assert (load(days((6, 2), (6, 3)), "--other-usage").verdict, client.account("acme").charged) == ("quiet", 26)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("options", [(), ("--run-per-row",), ("--own-run", "--wait=0")])
 def test_the_manuals_steps_replace_a_grown_day(api, client, load, oceanway, options):
     """The earlier file has a day that the new one lacks."""

@@ -92,6 +92,7 @@ def test_a_sum_gets_no_long_context_price_from_a_correction_or_report(client):
     assert client.close_run(run_id, usage).usage == {long: 6000}
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-64", "REF-37")
 def test_each_request_has_its_own_tier_and_a_free_model_needs_no_funds(api, client):
     """Short requests stay short when they are summed, also through a correction."""

@@ -67,6 +67,7 @@ def test_the_hold_counts_against_funds_and_limits_until_the_call_is_waived(api, 
     client.admit("acme", "mini", reserve="0.7", tags={"key": "k"})
 
 
+@pytest.mark.scenario
 def test_the_stored_count_is_billed_in_full_once_it_has_a_price(api, client, tenant, review, decide):
     """Even above the balance, as for any admitted call."""
     review(usage=SEARCHED)

@@ -212,6 +212,7 @@ def test_a_bad_run_does_not_hold_up_its_batch(api, client, tenant):
     assert (client.run("bad").total, client.run("bad").error) == (COST, None)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("combine", [False, True])
 @BOTH
 def test_records_are_accepted_or_rejected_separately(api, client, combine):

@@ -80,6 +80,7 @@ def test_calls_are_billed_at_once_and_posted_as_one_run(api, client, tenant):
     assert ledger(api, tenant) == [(Decimal("0.0706"), "amount")]
 
 
+@pytest.mark.scenario
 def test_calls_and_whole_runs_cannot_spend_the_same_funds(api, client):
     """The last cent can be admitted. A cost above the hold is charged, and its window is posted despite that."""
     client.admit("acme", "media", reserve="0.99", run_id="a")
@@ -124,6 +125,7 @@ def test_a_failed_call_with_usage_is_left_to_the_metering_policy(api, client):
     assert (client.bill("a", wait_seconds=0).total, balances(client)) == (0, ("1", "0", "0", "0"))
 
 
+@pytest.mark.slow
 def test_a_window_closes_at_each_limit(api, client, tenant):
     """Count, amount, month and the digits of a quantity, fewer with many price books. A young window stays open."""
     client.top_up("acme", 10**5, reference="more")

@@ -106,6 +106,7 @@ def test_bills_and_corrections_are_exact_beyond_28_digits(pipeline):
         assert _bills(life) == [Fraction(tokens) * Fraction(price)]
 
 
+@pytest.mark.scenario
 def test_bad_runs_are_listed_and_delay_no_other_bill(pipeline):
     """All are in one batch; a correction releases the money of each."""
     with pipeline.connect(Database.BILLING) as books:
@@ -336,6 +337,7 @@ def test_the_producer_checks_each_receipt_itself(pipeline):
         assert check_receipts(_settings(pipeline), producer, mixing).failed == check.checked
 
 
+@pytest.mark.scenario
 @pytest.mark.req("AMB-41")
 def test_event_partitions_are_created_under_stored_facts(pipeline):
     """Splitting detaches the partition that holds the facts' events; billing goes on afterwards."""

@@ -306,6 +306,7 @@ def test_a_killed_process_is_started_again_and_all_of_them_stop_in_order(
     }
 
 
+@pytest.mark.scenario
 def test_a_process_that_does_not_stay_up_ends_the_run(platform: Platform, processes: Supervisor) -> None:
     """A worker with a mistake in its command line is started again some times, and then told about."""
     processes.start("broken", *supervise.OCEANWAY, "serve", "core", "--config", str(platform.config))

@@ -123,6 +123,7 @@ def test_each_owner_proves_its_half_of_the_way(pipeline: Pipeline, settled: tupl
     assert billing(pipeline).is_complete
 
 
+@pytest.mark.slow
 @pytest.mark.req("ORD-07")
 def test_operations_is_complete_without_the_chain_and_does_not_speak_of_it(
     pipeline: Pipeline, settled: tuple[Life, Attempt]

@@ -16,6 +16,7 @@ from packages.oceanway.tests.kit.lives import MOMENT
 from seapost.database.pool import open_sync_pool
 
 
+@pytest.mark.slow
 @pytest.mark.req("REF-16")
 def test_200_concurrent_admissions_never_reserve_more_than_the_balance(database_server, request):
     """200 callers on 20 connections ask for 0.07 of 10: exactly 142 succeed, and the others leave nothing behind."""

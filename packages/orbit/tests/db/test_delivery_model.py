@@ -204,6 +204,7 @@ def _machine(database: TestDatabase) -> Generator[type[DeliveryMachine]]:
         yield type("Machine", (DeliveryMachine,), {"connection": connection})
 
 
+@pytest.mark.slow
 @pytest.mark.req(
     "orbit:T-P04", "orbit:T-P02", "orbit:T-P03", "orbit:SUB-18", "orbit:SUB-19", "orbit:LSE-23", "orbit:LSE-32"
 )

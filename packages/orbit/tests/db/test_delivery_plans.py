@@ -110,6 +110,7 @@ def assert_cheap(nodes: list[Node]) -> None:
             assert node.get("Index Name", "event_subscriptions_pkey") == "event_subscriptions_pkey", node
 
 
+@pytest.mark.slow
 @pytest.mark.req("orbit:T-R25", "orbit:GEN-11", "orbit:JRN-09")
 def test_plans_of_empty_tables_serve_twenty_thousand_deliveries(
     orbit_database: TestDatabase, orbit_scene: Scene

@@ -127,6 +127,7 @@ def test_the_guard_limits_even_a_retention_transaction(orbit_scene):
             orbit_scene.run(f"select orbit.retention_begin(); delete from orbit.{table}")  # noqa: S608
 
 
+@pytest.mark.scenario
 def test_the_storage_benchmark_completes_every_lifecycle(orbit_scene, orbit_database):
     """With more tasks than one batch deletes, a single round of retention removes them all."""
     asyncio.run(storage.measure(orbit_database.dsn, rounds=1, tasks=520, retain=True))

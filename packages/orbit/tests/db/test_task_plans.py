@@ -92,6 +92,7 @@ def _calls(platform: Platform, held: dict[str, Held]) -> dict[str, Callable[[], 
     }
 
 
+@pytest.mark.slow
 @pytest.mark.req("orbit:GEN-11", "orbit:T-R25", "orbit:LCK-14", "orbit:TSK-07")
 def test_hot_statements_keep_their_indexes_while_tables_grow(orbit_database: TestDatabase) -> None:
     """Every operation on tasks, planned on tiny tables, then with 20,000 of everything and no ANALYZE."""

@@ -119,6 +119,7 @@ def firing(samples):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.req("orbit:OPS-06", "orbit:P6-06")
 async def test_every_surface_names_the_same_cause(orbit_database, capsys):
     """Each incident has its own namespace."""

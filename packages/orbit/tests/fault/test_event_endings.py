@@ -166,6 +166,7 @@ async def _alive(events: EventServer, before: int) -> bool:
     )
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F52", "orbit:WSS-13")
 async def test_five_hundred_connections_that_vanish_leave_nothing_behind(
     orbit_database: TestDatabase, orbit_scene: Scene
