@@ -54,7 +54,6 @@ def _marked(exchange: Exchange) -> object:
     return pytest.param(exchange, id=exchange.name, marks=pytest.mark.req(*ids))
 
 
-@pytest.mark.scenario(cases=20)
 @pytest.mark.parametrize("exchange", [_marked(exchange) for exchange in EXCHANGES.values()])
 async def test_the_server_passes_an_exchange(
     exchange: Exchange, running: tuple[Serving, Scene], tokens: dict[str, str], shared: dict[str, str]
