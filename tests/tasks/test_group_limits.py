@@ -1,7 +1,5 @@
 """Groups whose members or follow-ups have limits."""
 
-from datetime import timedelta
-
 import pytest
 
 import seapost
@@ -24,7 +22,7 @@ def test_a_follow_up_does_not_pass_a_burst_of_limited_members(database, column):
 
 
 def test_a_waiting_follow_up_does_not_block_the_members_of_its_limit_key(database, column):
-    """A member snoozes, and so comes back behind it."""
+    """A member snoozes, and so comes back behind it, even if the follow-up was released and postponed again."""
     jobs, connection, ran = seapost.Queue(), database.connect(), []
 
     @jobs.task(limit=1, limit_group="bank")
@@ -35,11 +33,18 @@ def test_a_waiting_follow_up_does_not_block_the_members_of_its_limit_key(databas
 
     summary = jobs.task(name="summary", limit=1, limit_group="bank")(lambda: ran.append("summary"))
     database.route(jobs)
-    jobs.enqueue_all(connection, map(fetch.event, range(3)), on_end=summary.event())
+    group_id = jobs.enqueue_all(connection, map(fetch.event, range(3)), on_end=summary.event())
+    connection.commit()
+    run_until_idle(database, jobs)
+    connection.execute("select seapost.task_group_release('queue-default', %s, now())", [[group_id]])
     connection.commit()
     run_until_idle(database, jobs)
     assert ran == [1, 2]
-    run_until_idle(database, jobs, advance=timedelta(minutes=11))
+    connection.execute(  # `advance` would move the member's position ahead of the follow-up's
+        "update seapost.delivery_ready set available_at = now() where event_id <> %s", [group_id]
+    )
+    connection.commit()
+    run_until_idle(database, jobs)
     assert (ran, column(DEFECTS)) == ([1, 2, 0, "summary"], [])
 
 
