@@ -280,6 +280,15 @@ def test_only_an_attempt_without_a_traceback_advises_the_setting(database, shop,
     assert [("ValueError" in one, "log.error_details" in one) for one in texts] == [(True, not is_stored)] * 2
 
 
+def test_delivery_show_explains_an_attempt_without_an_outcome(database, shop, cli):
+    """The column `attempt` counts the job's own attempts."""
+    _, event_id = shop[1]("charge", 1, 2)
+    Kernel(database.connect(autocommit=True)).claim(QUEUE)
+    headings, row, _, note = cli("delivery", "show", event_id, QUEUE)[1].splitlines()[-4:]
+    assert (headings.split()[:2], row.split()[0], "none yet" in row) == (["attempt", "started"], "1", True)
+    assert "still running, or its worker has died" in note
+
+
 def test_a_warning_names_the_queue():
     """Its tasks share one function of Seapost's, whose name would mean nothing."""
     _, inbox = parts_of(seapost.Queue("reports"))
