@@ -17,6 +17,13 @@ from tests.kit.shop import SHOP
 ROUTED = "select destination from seapost.delivery_set_members where status = 'active' order by 1"
 
 
+def test_migrate_tells_a_project_of_tasks_about_its_queue(database, tmp_path):
+    """It has declared no route, and no delivery set."""
+    (tmp_path / "jobs.py").write_text("import seapost\njobs = seapost.Queue()\n")
+    done = commands.seapost("migrate", "--app", "jobs", "--dsn", database.dsn, folder=tmp_path)
+    assert done.stdout.splitlines()[1:] == ["+ queue queue-default"]
+
+
 def test_migrate_applies_the_routes_of_each_release(database, tmp_path):
     """As the migrating user, whatever role the processes are configured with. A dry run changes nothing."""
     env = {"SEAPOST_DATABASE_DSN": database.dsn, "SEAPOST_DATABASE_ROLE": "seapost_dispatcher"}

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 
 from seapost.contracts.delivery_set import DeliverySetMember
+from seapost.model.task_names import TYPE_PREFIXES
 from seapost.outbox import routes
 from seapost.outbox.application import Application
 from seapost.outbox.routes import RoutePlan
@@ -57,12 +58,21 @@ def deploy_all(
             blocks += plan_blocks(found)
         else:
             log_activation(found)
-            blocks.append(summary(name, activated=found.active_version != name, activating=True))
-            blocks += [f"+ route {one.event_type} to {one.destination}" for one in found.added]
+            if not found.definition.members or not all(map(_is_queue, found.definition.members)):
+                blocks.append(summary(name, activated=found.active_version != name, activating=True))
+            blocks += [
+                f"+ queue {one.destination}" if _is_queue(one) else f"+ route {one.event_type} to {one.destination}"
+                for one in found.added
+            ]
             blocks += [*setting_changes(found), *removals(found), *found.warnings]
         blocks += [*found.in_use.notes, *breaking_changes(found)]
     blocks += notices
     return [plan_document(found) for found in plans], blocks
+
+
+def _is_queue(member: DeliverySetMember) -> bool:
+    """A project that has only tasks declares no routes or delivery sets, so it is told about its queues."""
+    return member.event_type.startswith(TYPE_PREFIXES)
 
 
 def summary(name: str, *, activated: bool, activating: bool) -> str:

@@ -174,7 +174,7 @@ async def test_an_old_workers_restart_does_not_undo_a_removal(database, clock):
     [old] = shop().schedules
     await apply_routes_async(shop(), database.dsn)
     plan = await apply_routes_async(shop(None), database.dsn)
-    assert plan.schedules == ("periodic event shop/report: from 0 * * * * UTC to none",)
+    assert plan.schedules == ("schedule shop/report: from 0 * * * * UTC to none",)
     await old.declare(await database.connect_async("dispatcher", autocommit=True), "start")
     clock.advance(61)
     assert not (await Operator(database.dsn).status()).schedules

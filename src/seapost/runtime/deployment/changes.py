@@ -1,6 +1,7 @@
 """What a framework's migration command says about Seapost's part in it."""
 
 from seapost.database.installer import MigrationReport
+from seapost.model.task_names import TYPE_PREFIXES
 from seapost.outbox.routes import RoutePlan
 
 
@@ -14,9 +15,11 @@ def schema_changes(report: MigrationReport) -> list[str]:
 
 
 def route_changes(plan: RoutePlan) -> list[str]:
-    """A line for each route that was added, removed or kept."""
+    """A line for each queue or other route that was added, removed or kept."""
     return [
-        f"Seapost: {verb} the route {route.event_type} -> {route.destination}"
+        f"Seapost: {verb} the queue {route.destination}"
+        if route.event_type.startswith(TYPE_PREFIXES)
+        else f"Seapost: {verb} the route {route.event_type} -> {route.destination}"
         for verb, routes in (("added", plan.added), ("removed", plan.removed))
         for route in routes
     ] + [f"Seapost: {note}" for note in plan.in_use.notes]
