@@ -74,8 +74,9 @@ def test_one_task_is_retired_and_another_retried(database, shop, cli, column):
     assert [line.split()[-1] for line in cli("quarantine", "list")[1].splitlines()].count("sendmail") == 2
     assert cli("delivery", "show", charges[0], QUEUE)[1].split()[:2] == ["task", "charge"]
     for words in ("destination", "retire", QUEUE, "--type=newsletter"), ("quarantine", "redeliver", "--type=sendMail"):
-        code, _, notes = cli(*words, "--case=C", "--yes")
+        code, text, notes = cli(*words, "--case=C", "--yes")
         assert (code, "selects nothing" in notes) == (0, False)
+    assert text.splitlines()[-1] == "2 deliveries queued; a worker takes them from here."
     states = dict(column("select array[event_id::text, status] from seapost.outbox_deliveries"))
     wanted = {"retired": newsletters, "pending": mails + receipts, "quarantined": charges}
     assert states == {str(one): state for state, ids in wanted.items() for one in ids}
@@ -217,7 +218,7 @@ def test_a_preview_names_its_tasks_and_a_retirement_ends_with_its_outcome(databa
     retire = "destination", "retire", QUEUE, "--case=C", "--yes"
     assert cli(*retire, "--type=sendmial")[1].splitlines()[-1] == "Nothing was retired."
     code, text, notes = cli(*retire, "--type=sendmail")
-    assert (code, text.splitlines()[-1]) == (8, "5 deliveries retired; the job is finished.")
+    assert (code, text.splitlines()[-1]) == (8, "5 deliveries retired.")
     assert ("Tasks: sendmail (5)." in notes, "and 2 more; --json lists 5" in text) == (True, True)
     assert sum((text + notes).count(str(one)) for one in mails) == 3
 

@@ -18,7 +18,7 @@ SUMMARIES: Final = {
     "delivery": "List deliveries, and inspect their attempts.",
     "receipt": "Verify a receipt, a consumer's record that it applied an event.",
     "quarantine": "Inspect, review and redeliver quarantined (dead-lettered) deliveries.",
-    "redelivery": "Manage redeliver, replay, reconcile and retire jobs.",
+    "redelivery": "Manage redeliveries: runs of redeliver, replay, reconcile and retire.",
     "destination": "Control delivery to one destination.",
     "restored": "Say whether a restored database is production or a copy. One from a dump delivers nothing until then.",
     "stream": "Find and repair what a stream's broker has lost.",

@@ -101,7 +101,7 @@ async def redelivery_job(connection: Connection, key: str) -> RedeliveryJob:
     """
     for job in await records_async(connection, RedeliveryJob, _JOBS + " where idempotency_key = %s", (key,)):
         return job
-    raise UnknownDelivery(f"There is no redelivery job with the key {key!r}.")
+    raise UnknownDelivery(f"There is no redelivery with the key {key!r}.")
 
 
 async def redelivery_jobs(connection: Connection, *, limit: int = 50) -> list[RedeliveryJob]:

@@ -137,7 +137,7 @@ async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, 
     kernel.retry(refused, code="revision_gap")
     assert await asyncio.to_thread(run, ["redelivery", "resume", "k", "--actor", "ada", "--dsn", database.dsn]) == 8
     printed = capsys.readouterr().out
-    assert "1 deliveries retired; the job is finished." in printed
+    assert "1 deliveries retired." in printed
     assert "not_retired (1)" in printed
 
 

@@ -83,7 +83,7 @@ def test_the_preview_states_its_selection(database, lean_kernel, capsys):
     assert run([*replay, "--key=7", "--dry-run"]) == 0
     assert capsys.readouterr().out.splitlines()[:2] == [
         "Selection: destination billing, all tenants, all types, any time.",
-        "--key 7 names the job; it is not a filter.",
+        "--key 7 names the redelivery; it is not a filter.",
     ]
     assert run([*replay, "--tenant=7", f"--type={PLACED}", "--since=2020-01-01", "--case=C", "--yes"]) == 0
     assert f"tenant organization/7, type {PLACED}, since 2020-01-01T00:00:00+00:00." in capsys.readouterr().err

@@ -19,14 +19,14 @@ from seapost.runtime.lifecycle.identity import actor_name
 from seapost.runtime.operator.redelivery import Redelivery
 from seapost.runtime.settings import load_settings
 
-app = typer.Typer(help="Manage redeliver, replay, reconcile and retire jobs.", no_args_is_help=True)
+app = typer.Typer(help="Manage redeliveries: runs of redeliver, replay, reconcile and retire.", no_args_is_help=True)
 
 _MOVED_IN_DOUBT = (
     "If the old inbox has stopped and its receipts are in this database, the move repeats no handler's writes. An "
     "effect or `prepare` can run again."
 )
 
-KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help="The job's idempotency key.")]
+KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help="The redelivery's idempotency key.")]
 OnlyOption = Annotated[str | None, typer.Option("--destination", metavar="D", help="Only this destination.")]
 BatchOption = Annotated[int, typer.Option("--batch-size", min=1, max=10_000, help="Events per transaction.")]
 AuthorizationOption = Annotated[
@@ -58,7 +58,7 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
         *problem_lines(stored),
         *([_MOVED_IN_DOUBT] if "moveTo" in job.selection and "unanswered" in doubts else []),
         f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
-        "Nothing was retired." if is_in_vain else f"{_done(jobs, job)}; the job is {job.state}.",
+        "Nothing was retired." if is_in_vain else f"{_done(jobs, job)}{_ending(job)}.",
         *([held] if is_held else []),
     )
     if job.state != "finished":
@@ -76,6 +76,13 @@ def _done(jobs: Redelivery, job: RedeliveryJob) -> str:
     return f"{moved} deliveries moved{rest}"
 
 
+def _ending(job: RedeliveryJob) -> str:
+    """Avoids "finished", which reads as if the queued jobs had run."""
+    if job.state != "finished":
+        return " so far; more remain" if job.state == "running" else " before the redelivery was cancelled"
+    return "; a worker takes them from here" if job.processed and job.kind != "retire" else ""
+
+
 def _not_stopped(jobs: Redelivery, job: RedeliveryJob) -> dict[str, object]:
     """The deliveries of a retirement that the consumer may have applied all the same, as a preview's problems."""
     missed = job.preview.get("total", 0) - job.processed if (job.kind, job.state) == ("retire", "finished") else 0
@@ -90,7 +97,7 @@ def _not_stopped(jobs: Redelivery, job: RedeliveryJob) -> dict[str, object]:
 def list_(
     limit: LimitOption = 50, dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False
 ) -> ExitCode:
-    """List jobs: running ones first, then the newest."""
+    """List redeliveries: running ones first, then the newest."""
     jobs = asyncio.run(client(dsn, config).jobs(limit=limit))
     Output(as_json=as_json).emit({"jobs": [_document(job) for job in jobs]}, _table(*jobs))
     return ExitCode.DONE
@@ -98,7 +105,7 @@ def list_(
 
 @app.command()
 def show(key: KeyArgument, dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show a job, and how many of its deliveries are queued, acknowledged, quarantined or retired."""
+    """Show a redelivery, and how many of its deliveries are queued, acknowledged, quarantined or retired."""
     jobs = client(dsn, config)
     job, outcomes = asyncio.run(jobs.job(key)), asyncio.run(jobs.outcomes(key))
     Output(as_json=as_json).emit(
@@ -119,7 +126,7 @@ def resume(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Continue an interrupted job after its last committed batch."""
+    """Continue an interrupted redelivery after its last committed batch."""
     output, jobs, options = Output(as_json=as_json), client(dsn, config, actor), RedeliveryOptions(batch_size)
     with output.progress("resuming") as advance:
         job = asyncio.run(jobs.resume(key, authorization=authorization, options=options, progress=advance))
@@ -134,7 +141,7 @@ def cancel(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Stop a job permanently. Deliveries that it has queued are still delivered."""
+    """Stop a redelivery permanently. Deliveries that it has queued are still delivered."""
     job = asyncio.run(client(dsn, config, actor).cancel(key))
     Output(as_json=as_json).emit({"job": _document(job)}, _table(job))
     return ExitCode.DONE
@@ -151,7 +158,7 @@ def authorize(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Allow an operator to run jobs for one case, and print the authorization's ID."""
+    """Allow an operator to run redeliveries for one case, and print the authorization's ID."""
     jobs = client(dsn, config, actor)
     granted = asyncio.run(jobs.authorize(operator, case=case, destination=destination, valid_seconds=minutes * 60))
     Output(as_json=as_json).emit({"authorizationId": granted}, str(granted))
@@ -166,7 +173,7 @@ def revoke(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """End an authorization early. Its jobs stop before their next batch."""
+    """End an authorization early. Its redeliveries stop before their next batch."""
     asyncio.run(client(dsn, config, actor).revoke(authorization))
     Output(as_json=as_json).emit({"authorizationId": authorization, "revoked": True}, f"{authorization} is revoked.")
     return ExitCode.DONE
