@@ -54,10 +54,10 @@ def scheduled(site):
 def test_schedules_without_a_worker_get_one_advice(scheduled):
     """The verdict counts them."""
     said = scheduled.manage("seapost", "status")
-    assert "3 periodic events" in said.splitlines()[0]
+    assert "3 schedules" in said.splitlines()[0]
     assert [line for line in said.splitlines() if "No process runs it" in line] == [
         (
-            "each periodic event: No process runs it. Start `manage.py seapost_worker`. If the code has dropped this "
+            "each schedule: No process runs it. Start `manage.py seapost_worker`. If the code has dropped this "
             "schedule, run `manage.py migrate`."
         )
     ]

@@ -170,12 +170,14 @@ async def test_a_rollback_after_a_tick_of_the_new_expression_adds_none(database,
 
 
 async def test_an_old_workers_restart_does_not_undo_a_removal(database, clock):
-    """The plan names the removal."""
+    """The plan names the removal, which is no cause for alarm."""
     [old] = shop().schedules
     await apply_routes_async(shop(), database.dsn)
     plan = await apply_routes_async(shop(None), database.dsn)
     assert plan.schedules == ("schedule shop/report: from 0 * * * * UTC to none",)
     await old.declare(await database.connect_async("dispatcher", autocommit=True), "start")
+    [listed] = (await Operator(database.dsn).status()).schedules
+    assert (listed.is_removed, listed.needs_attention) == (True, False)
     clock.advance(61)
     assert not (await Operator(database.dsn).status()).schedules
 
