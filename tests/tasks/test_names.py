@@ -12,7 +12,7 @@ from seapost.cli.main import run
 from seapost.inbox.scheduling.function_queue import FunctionQueue
 from seapost.model.deliveries import DeliveryFilter
 from seapost.model.redelivery import Selection
-from seapost.runtime import EventFilter, Operator
+from seapost.runtime import EventFilter, Operator, Worker
 from seapost.runtime.jobs import search
 from seapost.runtime.jobs.display import job_in
 from seapost.runtime.jobs.masking import shown_payload
@@ -25,7 +25,7 @@ from seapost.testing import run_until_idle, run_until_idle_async
 from tests.db.retention.test_deletion import DAY, run_pass
 from tests.kit.clock import Clock
 from tests.kit.console import OrderPlaced
-from tests.kit.eventually import eventually
+from tests.kit.eventually import eventually, eventually_async
 from tests.kit.kernel import Kernel
 from tests.kit.old_events import split
 from tests.kit.redelivery import archive_all, purge
@@ -288,6 +288,21 @@ def test_delivery_show_explains_an_attempt_without_an_outcome(database, shop, cl
     headings, row, _, note = cli("delivery", "show", event_id, QUEUE)[1].splitlines()[-4:]
     assert (headings.split()[:2], row.split()[0], "none yet" in row) == (["attempt", "started"], "1", True)
     assert "still running, or its worker has died" in note
+
+
+async def test_status_names_a_task_that_the_worker_lacks(database, shop):
+    """But not its arguments."""
+    shop[1]("charge", 1, password="hunter2")
+
+    async def is_named():
+        found = (await Operator(database.dsn).status()).diagnoses[QUEUE]
+        assert "hunter2" not in repr(found)
+        return found.message.startswith("A worker does not have the task charge,")
+
+    older = seapost.Queue()
+    older.task(name="receipt")(lambda: None)
+    async with Worker(older, dsn=database.dsn):
+        await eventually_async(is_named)
 
 
 def test_a_warning_names_the_queue():
