@@ -49,7 +49,7 @@ BOUNDED = {
     "lanes": "seapost.delivery_lanes('billing', false, 1)",
     "retirement": "seapost.delivery_retire_v2('billing', '2 days', null, null)",
     "backpressure": "seapost.destination_backlog('billing', 100)",
-    "running": "seapost.destination_running_v2('billing')",
+    "running": "seapost.destination_running_v3('billing')",
     "held": "seapost.destination_held('billing')",
     "failure": "seapost.destination_failure_v1('billing')",
     "endpoints": "seapost.destination_endpoints_v1('billing')",

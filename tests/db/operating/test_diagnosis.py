@@ -58,6 +58,19 @@ async def test_silence_is_never_healthy(lean_kernel, operator):
     assert await _verdict(operator) == ("no_dispatcher", "error")
 
 
+async def test_the_attempt_of_a_dead_worker_is_not_running_because_another_worker_lives(lean_kernel, operator):
+    """Its lease outlasts its heartbeat."""
+    clock = Clock(lean_kernel.connection)
+    lean_kernel.append_new()
+    _report(lean_kernel, owner="killed")
+    [claim] = lean_kernel.claim(owner="killed")
+    for seconds, verdict, running in (19, ("delivering", "ok"), 1), (2, ("unknown", "warning"), 0):
+        clock.advance(seconds)
+        _report(lean_kernel)
+        assert (await _verdict(operator), len((await operator.status()).running[BILLING])) == (verdict, running)
+    assert (await _diagnosis(operator)).event_id == claim.fence.event_id
+
+
 async def test_events_behind_a_scheduled_revision_are_not_in_progress(lean_kernel, operator):
     """They wait until it is due."""
     Clock(lean_kernel.connection)
