@@ -104,7 +104,7 @@ def test_the_commands_of_status_end_the_wait(site, act, way):
     shown = site.run("status")
     assert shown.startswith("Needs attention")
     assert f"Version 1 of dashboard waits at the event {ids[1]}" in shown
-    assert "Nothing is owed" not in shown
+    assert "Nothing is pending" not in shown
     assert "new version" not in shown
     site.follow_advice(way)
     is_waived = way == "waive"

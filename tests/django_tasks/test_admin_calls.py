@@ -76,7 +76,7 @@ TESTS = """
         ann, anna, bob, odd = (export.enqueue(one, "hunter2").id for one in ("ann", "anna", "bob", "odd"))
         charge.delay("eve")
         run_until_idle()
-        matches = self.follow(self.client.get(LIST, {"q": "customer=ann"}), "search all calls")
+        matches = self.follow(self.client.get(LIST, {"q": "customer=ann"}), "search all jobs")
         page = self.follow(matches, "jobs.tasks.export")
         self.assertIn(f"Job {ann} in tasks-default: succeeded.", words(page))
         self.assertIn('Value { "url": "<b>ann.csv", "password": "***" }', words(page))

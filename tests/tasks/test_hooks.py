@@ -183,7 +183,7 @@ def test_a_stale_worker_enqueues_no_hook_and_none_appends_another_event(database
             [event_id, attempt_id, token, hook],
         ).fetchall()
 
-    with pytest.raises(psycopg.Error, match="a hook must be a task of the queue"):
+    with pytest.raises(psycopg.Error, match="a failure task must be a task of the queue"):
         quarantine(token, hook.replace(b"seapost.tasks.default", b"order.paid"))
     assert quarantine(token, hook) == []
     assert quarantine(token, seapost.prepare(export.event(2, "fine")).envelope) == [("stale",)]

@@ -112,11 +112,14 @@ async def test_a_call_and_its_hook_link_to_each_other(database, shop):
     query = "select causation_id, event_id::text from seapost.outbox_events where aggregate_kind = 'apologize'"
     hooks = dict(connection.execute(query).fetchall())
     for call in calls:
-        for source, target, words in (call, hooks[call], "Hook apologize succeeded"), (hooks[call], call, "Hook of"):
+        for source, target, words in (
+            (call, hooks[call], "Failure task apologize succeeded"),
+            (hooks[call], call, "Failure task of"),
+        ):
             page = await browser.get(f"/events/{source}")
             found = {one for one in links(page) if re.fullmatch(r"/events/[\w-]+", one)} - {f"/events/{source}"}
             assert (found, words in visible(page.text)) == ({f"/events/{target}"}, True)
-    assert "Hook" not in await read(browser, f"/events/{other}")
+    assert "Failure task" not in await read(browser, f"/events/{other}")
     assert "The task retired itself." in await read(browser, f"/events/{calls[1]}")
     assert f"{hooks[calls[0]]} (apologize, succeeded)" in await shown(database, calls[0])
 
@@ -146,7 +149,7 @@ async def test_a_killed_call_says_that_it_was_interrupted(database, shop):
     for text in page, await shown(database, call):
         assert "Attempt 1 was interrupted: its worker was killed" in text
     assert re.findall(r"Attempt \d: (\D+) \d", page) == ["not started", "interrupted"]
-    assert "Hook apologize" in page
+    assert "Failure task apologize" in page
 
 
 async def test_finished_calls_are_found_by_a_whole_argument(database, shop):

@@ -35,7 +35,7 @@ def test_status_leads_with_its_verdict_and_omits_empty_columns(database, lean_ke
     lean_kernel.acknowledge(lean_kernel.claim_one("billing"))
     lean_kernel.run(HEARTBEAT)
     _, lines = said("status")
-    assert lines[:3] == ["Healthy: nothing needs attention.", "", "billing: Nothing is owed."]
+    assert lines[:3] == ["Healthy: nothing needs attention.", "", "billing: Nothing is pending."]
     assert headings(lines) is None
     assert said("status", "--destination", "biling")[1][0] == "No destination was found."
     place(database, "18")

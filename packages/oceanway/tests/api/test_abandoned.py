@@ -10,7 +10,7 @@ from oceanway.client import AsyncClient, InvalidRequest, Unavailable, async_call
 
 USAGE = {"input_tokens": 1000, "output_tokens": 200}
 GRACE_SECONDS = 0.05
-HOLD = "Run a may keep its hold until it expires"
+HOLD = "Run a may keep its reservation until it expires"
 
 
 @pytest.fixture

@@ -189,7 +189,7 @@ async def test_an_outage_at_the_end_of_a_block_is_logged(service, client, caplog
                 raise KeyError
     assert caplog.messages == [
         "The report of run a may be lost: down",
-        "Run b may keep its hold until it expires: down",
+        "Run b may keep its reservation until it expires: down",
     ]
     assert client.close_run("a", USAGE).total == WHOLE
 

@@ -112,7 +112,7 @@ def jobs_page(request: Request, operator: Operator) -> dict[str, Any]:
     if read := sorted(event_id for event_id, job in found.jobs.items() if job.arguments or job.progress):
         _log.info(LogEvent.PAYLOAD_VIEWED, actor=operator.actor, event_ids=read)
     filters = {"where": where, "given": given, "query": urlencode(given), "q": text}
-    return {"title": "All calls", "may_read": may_read, "found": found, "rows": rows, **filters}
+    return {"title": "All jobs", "may_read": may_read, "found": found, "rows": rows, **filters}
 
 
 async def _find(

@@ -38,9 +38,9 @@ _UNCHANGED: Final = {
     "queued": "already queued or running",
     "quarantined": "quarantined since the preview",
 }
-_INCLUDED: Final = "This includes {:,} that are not failing, but only waiting for their turn."
+_INCLUDED: Final = "This includes {:,} that are not failing, but only waiting to start."
 _SPARED: Final = (
-    "Left out: {:,} that are only waiting for their turn. This takes what has failed or is running. "
+    "Left out: {:,} that are only waiting to start. This takes what has failed or is running. "
     "To retire the others, first filter the list to Waiting."
 )
 _log = get_logger("seapost.console")

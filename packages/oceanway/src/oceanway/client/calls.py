@@ -89,7 +89,7 @@ def log_report(call: CallState) -> None:
 
 def log_reservation(call: CallState, error: BaseException) -> None:
     """Log a run that was not closed. A request without an answer may have been stored or not."""
-    _LOG.error("Run %s may keep its hold until it expires: %s", call.id, error)
+    _LOG.error("Run %s may keep its reservation until it expires: %s", call.id, error)
 
 
 def require_open(run: Run) -> None:

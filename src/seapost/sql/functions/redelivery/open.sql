@@ -52,7 +52,7 @@ begin
     into v_batch from chosen as c;
     if v_batch.missing is not null then
         raise exception using errcode = 'SP071', message = 'the original envelope of a purged event was not supplied',
-            detail = format('event %s; if it was purged just now, resume the job', v_batch.missing);
+            detail = format('event %s; if it was purged just now, resume the redelivery', v_batch.missing);
     elsif v_batch.size > 0 then
         perform seapost.redelivery_enqueue(v_batch.event_ids, v_batch.destinations, v_batch.member_ids,
             v_batch.digests, v_moment);

@@ -36,7 +36,7 @@ begin
        and not exists (select from seapost.archive_file as f
                        where p_event_id between f.first_event_id and f.last_event_id) then
         raise exception using errcode = 'SP013',
-            message = format('event %s has been deleted without an archive, so no hold can keep it', p_event_id);
+            message = format('event %s has been deleted without an archive, so no legal hold can keep it', p_event_id);
     end if;
     insert into seapost.legal_hold (scope, event_type, aggregate_kind, aggregate_id, event_id, reason, placed_by,
         placed_at, hold_until)

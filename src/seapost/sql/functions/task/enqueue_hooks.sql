@@ -23,7 +23,7 @@ begin
     loop
         if v_type !~ '^(seapost|django)[.]tasks[.]'
            or convert_from(v_hook, 'UTF8')::jsonb ->> 'eventType' is distinct from v_type then
-            raise exception using errcode = 'SP013', message = 'a hook must be a task of the queue of its call';
+            raise exception using errcode = 'SP013', message = 'a failure task must be a task of the queue of its job';
         end if;
         begin
             perform seapost.outbox_append_prepared_v4(array[v_hook], null, null, null, null, null, null);

@@ -80,4 +80,6 @@ def _name(tag: str) -> dict[str, Any]:
 
 def _table(limits: Sequence[SpendingLimit]) -> Table:
     rows = [one.model_dump(mode="json") | {"value": one.value or "(each)"} for one in limits]
-    return Table((*_COLUMNS[:-1], "resets"), [[row[name] for name in _COLUMNS] for row in rows])
+    return Table(
+        (*_COLUMNS[:-3], "reserved", "remaining", "resets"), [[row[name] for name in _COLUMNS] for row in rows]
+    )

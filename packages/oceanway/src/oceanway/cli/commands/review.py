@@ -99,7 +99,10 @@ def in_review(client: Client, start: datetime | None, end: datetime | None, **on
 def table(calls: list[_Call], *more: str) -> Table:
     """One row per call."""
     names = (*_COLUMNS, *more)
-    return Table(("call in review", "account", "time", *names[3:]), [[one[name] for name in names] for one in calls])
+    return Table(
+        ("call in review", "account", "time", "cause", "reserved", *names[5:]),
+        [[one[name] for name in names] for one in calls],
+    )
 
 
 def _warn_of_zeros(client: Client, output: Output, run: str, counts: dict[str, str], *, ask: bool) -> bool:

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 """A read-only command has shorter timeouts than any worker (F83)."""
 COLUMNS = ("database", "destination", "pending", "leased", "quarantined", "oldest seconds")
-STUCK_COLUMNS = ("stuck run", "account", "held", "currency", "age seconds", "cause")
+STUCK_COLUMNS = ("stuck run", "account", "reserved", "currency", "age seconds", "cause")
+REVIEW_COLUMNS = ("call in review", "tenant", "account", "reserved", "currency", "cause", "detail")
 REVIEW_KEYS = ("id", "tenant", "account", "held", "currency", "cause", "detail")
 STUCK_KEYS = ("runId", "accountId", "held", "currency", "ageSeconds", "cause")
 
@@ -74,7 +75,7 @@ def status(
     if kept:
         listed += [payments.table(kept), f"{len(kept)} of {kept_count} unbooked payments; see `oceanway payment`"]
     if calls := calls[:served]:
-        table = Table(("call in review", *REVIEW_KEYS[1:]), [[one[name] for name in REVIEW_KEYS] for one in calls])
+        table = Table(REVIEW_COLUMNS, [[one[name] for name in REVIEW_KEYS] for one in calls])
         listed += [table, f"{len(calls)} of {served} calls in review; see `oceanway review`"]
     free = f"Unanswered calls, which reserve nothing: {call_count - served}; see `oceanway review --cause unanswered`"
     if most:
