@@ -39,13 +39,13 @@ def test_the_listed_parts_together_are_the_whole_gate(run, full):
     whole, everything = run(FULL=full)
     parts = [run(part, FULL=full) for part in run("--list", FULL=full)[0].stdout.split()]
     assert {done.returncode for done in (whole, *(done for done, _ in parts))} == {0}
-    setup = {"venv", "typescript", "build/newest/.newest.txt"}
+    setup = {"venv", "typescript"}
     steps = sorted(call for _, calls in parts for call in calls if call not in setup)
     assert sorted([*steps, *setup]) == sorted(everything)
     targets = {call.split()[0] for call in everything}
     repeats = {"archive-drill", "test-scenarios", "model", "test-size", "test-lowest", "test-pgbouncer", "orbit-demo"}
     assert targets & repeats == (repeats if full else set())
-    assert ("parts left out: scenarios protocol lowest pgbouncer demos drills\n" in whole.stdout) != bool(full)
+    assert ("parts left out: scenarios protocol lowest tracers pgbouncer demos drills\n" in whole.stdout) != bool(full)
 
 
 def test_the_lowest_versions_run_when_their_lock_has_changed(run, tmp_path):
