@@ -69,7 +69,7 @@ def servers(new_environment, form):
     unpack(LAST, release)
     environment.install("--no-deps", release)
     assert (environment.folder / "bin/seapost").exists()
-    environment.pip("uninstall", "--yes", "seapost")
+    environment.pip("uninstall", "--yes", "seapost", "seapost-orbit", "seapost-oceanway")
     products = (requirement(name, form, "server") for name in ("orbit", "oceanway"))
     environment.install(requirement("seapost", form, "embedded"), *products)
     return environment

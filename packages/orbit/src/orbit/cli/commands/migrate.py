@@ -34,9 +34,9 @@ def up(
 ) -> ExitCode:
     """Apply pending migrations.
 
-    Each migration runs in one transaction, and the command is safe to repeat. Stop all servers of the old version
-    first. Exits with 3 if `orbit serve` is connected, 4 if a migration is dirty (interrupted), and 5 if the migration
-    history does not match this release.
+    Each migration runs in one transaction, and the command is safe to repeat. Stop all servers first, or pass
+    --allow-active-writers if they run the previous release. Exits with 3 if `orbit serve` is connected, 4 if a
+    migration is dirty (interrupted), and 5 if the migration history does not match this release.
 
     If applications share a queue and their visibility was never set, it changes nothing, names them and exits with 1.
     Answer with --all-results and --own-results, which take APPLICATION or NAMESPACE/APPLICATION.
