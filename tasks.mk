@@ -45,11 +45,8 @@ DJANGO_TESTS := tests/django_tasks tests/e2e/test_django_test_case.py \
 	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \
 	$(addprefix tests/conformance/test_,django.py django_connections.py django_databases.py)
 
-# `make test-slow` runs those cases of these files that are no scenarios.
-DJANGO_IF_FULL := admin_outage.py connection_lifetimes.py dashboard.py failed_ticks.py renamed_names.py sentry.py \
-	slow_logs.py $(addprefix task_,connections.py logs.py priorities.py sessions.py) \
-	$(addprefix celery_,batches.py brokers.py callers.py connections.py failures.py lanes.py logs.py rates.py setups.py \
-		table.py workers.py)
+# Without FULL=1, the main paths and the first test of each file.
+DJANGO_SAMPLE := --suite=broad -o testpaths='tests/django_tasks tests/conformance/test_django.py tests/e2e/test_django_test_case.py'
 
 NEWEST := build/newest
 NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)
@@ -187,8 +184,8 @@ test-oldest-celery: venv build/oldest-celery/.installed ##verify Run Celery's ta
 		$(addprefix tests/django_tasks/test_celery_,tasks.py relay.py brokers.py batches.py callers.py)
 
 test-oldest-django: venv build/oldest-django/.installed ##verify Run a selection on the oldest Django, with the backport of its tasks (FULL=1)
-	@$(call with_oldest,django,django) -n $(WORKERS) -m 'not alone$(if $(FULL),, and not scenario)' \
-		--sample=$(if $(FULL),behaviours,tests) $(PYTEST_ARGS) $(DJANGO_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(DJANGO_IF_FULL)))
+	@$(call with_oldest,django,django) -n $(WORKERS) $(PYTEST_ARGS) \
+		$(if $(FULL),-m 'not alone' --sample=behaviours $(DJANGO_TESTS),$(DJANGO_SAMPLE))
 
 test-install: venv $(TWINE)/.installed ##verify Build dist/, install each project outside the checkout, and run its main job (FULL=1 adds sdists and git URLs)
 	@.ci/install
@@ -197,8 +194,15 @@ build/axe/.installed:
 	@npm install --silent --no-save --no-audit --no-fund --ignore-scripts --prefix build/axe axe-core@4.14.2
 	@touch $@
 
-test-browser: docs build/axe/.installed ##verify Test the console and the manual in Chromium (Debian: apt-get install chromium)
-	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/browser
+# One test for each console, Django's admin and the manual.
+BROWSER_SAMPLE := tests/browser/test_accessibility.py::test_seaposts_tasks \
+	tests/browser/test_django_admin.py::test_staff_follow_a_figure_to_a_job_and_cancel_it \
+	tests/browser/test_manual.py::test_links_and_search_work_without_a_server \
+	tests/browser/test_oceanway_reviews.py::test_a_call_is_not_settled_until_it_is_billed_and_then_counts_once \
+	tests/browser/test_orbit_console.py::test_a_stalled_subscription_leads_to_its_cause
+
+test-browser: docs build/axe/.installed ##verify Test each console and the manual in Chromium (FULL=1 runs all tests; Debian: apt-get install chromium)
+	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) $(if $(FULL),tests/browser,$(BROWSER_SAMPLE))
 
 test-monitoring: venv ##verify Test the alert rules and the dashboard (Debian: apt-get install prometheus)
 	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/prometheus

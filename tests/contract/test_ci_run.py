@@ -16,7 +16,7 @@ SLOW = "test-slow PYTEST_ARGS=--sample=behaviours --durations=40"
 @pytest.fixture
 def run(tmp_path):
     """Run the script; give the finished process and the recorded calls."""
-    programs = {f"bin/{name}": "" for name in SERVERS}
+    programs = {f"bin/{name}": "" for name in (*SERVERS, "python3.15")}
     programs |= {"bin/make": MAKE, ".venv/bin/python": "", ".ci/orbit-typescript": "echo typescript >>calls"}
     for name, code in programs.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -33,13 +33,14 @@ def run(tmp_path):
     return run
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("full", ["", "1"])
 def test_the_listed_parts_together_are_the_whole_gate(run, full):
     """So the workflow's jobs omit no step. Only the set-up is repeated."""
     whole, everything = run(FULL=full)
     parts = [run(part, FULL=full) for part in run("--list", FULL=full)[0].stdout.split()]
     assert {done.returncode for done in (whole, *(done for done, _ in parts))} == {0}
-    setup = {"venv", "typescript"}
+    setup = {"venv", "typescript", "build/python315/.installed"}
     steps = sorted(call for _, calls in parts for call in calls if call not in setup)
     assert sorted([*steps, *setup]) == sorted(everything)
     targets = {call.split()[0] for call in everything}
