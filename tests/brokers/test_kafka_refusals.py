@@ -98,6 +98,7 @@ async def published(cluster, message=None, **settings):
         return (await stream.publisher.publish([message] if message else numbered([1]), timeout_seconds=30))[0]
 
 
+@pytest.mark.scenario
 async def test_events_wait_until_the_topic_can_be_inspected(cluster, database_server, tmp_path, warned):
     """They use no attempts, and the log and `status` name the right."""
     cluster.create()

@@ -85,6 +85,7 @@ def _with_later_options(envelope):
     return json.dumps(event | {"eventId": event_id, "aggregate": event["aggregate"] | {"id": event_id}})
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 @pytest.mark.req("TSK-04", "DJG-07")
 @pytest.mark.parametrize("is_released", [False, True], ids=["this release", "the last release"])

@@ -38,6 +38,7 @@ def broker(request, tmp_path):
             yield f"redis://:hunter2@127.0.0.1:{port}/0"
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("release", since("0.9.0"))
 def test_stored_messages_reach_their_queues_when_due(release, broker):

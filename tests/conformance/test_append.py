@@ -60,6 +60,7 @@ def document(payload: dict[str, Any], identity: UUID | None = None) -> PreparedE
     )
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F01", "GEN-13")
 def test_others_see_it_after_the_commit(producer: Producer, shop: Shop) -> None:
     """Event and business row appear together, at the caller's commit and not before."""
@@ -71,6 +72,7 @@ def test_others_see_it_after_the_commit(producer: Producer, shop: Shop) -> None:
     assert (shop.numbers(), shop.business()) == ([1], [1])
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F01", "GEN-13")
 def test_a_rollback_leaves_nothing(producer: Producer, shop: Shop) -> None:
     """What rolls back was never there; the same connection then appends as before."""

@@ -238,7 +238,7 @@ WORK = {
 }
 
 
-@pytest.mark.scenario(cases=10)
+@pytest.mark.scenario(cases=6)
 @pytest.mark.parametrize("work", WORK)
 @pytest.mark.parametrize("end", ["close", "in_transaction", "commit", "rollback"])
 def test_writes_left_in_another_session_fail_the_handler(database, inbox, capsys, work, end):

@@ -140,7 +140,7 @@ async def pooled_settings(service):
         return read(connection)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @pytest.mark.parametrize(("kind", "in_context"), [("sqlalchemy", True), *product(KINDS, [False])])
 async def test_a_handler_keeps_the_tenant_that_was_chosen_for_it(kind, in_context, database):
     """On its one connection. No listener undoes the choice, and neither the next event nor the pool inherits it."""

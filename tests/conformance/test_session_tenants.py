@@ -246,7 +246,7 @@ SEQUENCES = [
 ]
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @pytest.mark.parametrize("kind", KINDS)
 async def test_a_handler_sees_what_a_direct_call_sees(kind, database):
     """Each sequence would share a transaction. Compared are outcomes, reads, flushed rows and commit listeners."""
@@ -385,6 +385,7 @@ with sessions.begin() as session:
 """
 
 
+@pytest.mark.scenario
 @pytest.mark.usefixtures("shop")
 def test_a_synchronous_program_needs_no_greenlet(database):
     """SQLAlchemy 2.1 installs it only with its extra `asyncio`."""

@@ -47,7 +47,7 @@ def make(tmp_path):
     return make
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(
     ("libc", "pythons", "arguments", "chosen"),
     [

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.req("REF-11")
 COPIES = "select delivery_set_version from seapost.delivery_set_copies order by 1"
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("transport", ["http", "local"])
 async def test_new_routes_need_no_step_at_the_consumer(site, transport):
     """They cost no attempt, keep the order of a key, and are stored as copies, which cannot be activated."""

@@ -170,6 +170,7 @@ def test_messages_recommend_only_what_exists():
     assert {a or b for a, b in re.findall(r"seapost\[([a-z]+)\]|`([a-z]+)` extra", prose)} <= extras
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("name", ["seapost", "orbit", "oceanway"])
 def test_help_does_not_import_the_server_stack(name):
     """So it is quick, and works without the extras."""

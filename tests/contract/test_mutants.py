@@ -25,7 +25,7 @@ def test_a_mutant_whose_text_has_gone_is_an_error(tmp_path: Path) -> None:
             mutant.apply(tmp_path)
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("body", "word"),
     [

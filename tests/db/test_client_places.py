@@ -54,7 +54,7 @@ def faults_of(case, seen):
             yield "leaked a connection"
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_each_process_and_loop_has_its_own_connections(database):
     """Every client in every place. The first connection outlives the others, and none of those stays open."""
     lasting = "import httpx2, runpy; httpx2.Limits.__init__.__kwdefaults__['keepalive_expiry'] = None;"

@@ -65,6 +65,7 @@ def test_a_granted_login_appends_dispatches_and_consumes(database, database_serv
         assert run_until_idle(TestDatabase(database.name, dsn), inbox).acknowledged == 1
 
 
+@pytest.mark.scenario
 def test_single_role_mode_has_nothing_to_grant(database_server):
     """The owner needs no grant, and another login would have to become the owner."""
     with owned_databases(database_server) as (own,), owned_databases(database_server) as (other,):

@@ -110,7 +110,7 @@ def test_leaving_a_block_spares_a_server_that_is_in_use(directory: Path) -> None
     assert first.process_id is None
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("has_proc", [True, False])
 def test_stale_lock_files_get_no_process_signalled(
     directory: Path, monkeypatch: pytest.MonkeyPatch, *, has_proc: bool

@@ -92,7 +92,7 @@ async def _objects(database: TestDatabase) -> Objects:
     return (await snapshot_of(database.dsn)).objects
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("SEC-01", "SEC-03", "SEC-04")
 @pytest.mark.parametrize("text", hostile.STRINGS, ids=lambda text: repr(text[:24]))
 async def test_text_that_looks_like_sql_stays_text(strict_database: TestDatabase, text: str) -> None:
@@ -139,7 +139,7 @@ def test_hostile_names_are_kept_or_refused_as_they_are(lean_kernel: Kernel, text
     assert stored <= {plain, envelope}
 
 
-@pytest.mark.scenario(cases=20)
+@pytest.mark.scenario(cases=11)
 @pytest.mark.req("SEC-01")
 @pytest.mark.parametrize("text", hostile.STRINGS, ids=lambda text: repr(text[:24]))
 def test_a_hostile_name_goes_the_whole_way_or_is_refused(lean_kernel: Kernel, text: str) -> None:
@@ -168,6 +168,7 @@ def test_a_hostile_name_goes_the_whole_way_or_is_refused(lean_kernel: Kernel, te
         )
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("SEC-01", "SEC-02", "SEC-03", "SEC-04", "SEC-18", "NEG-48")
 @pytest.mark.parametrize("role", ROLES)
 async def test_no_login_climbs_out_of_its_role(untouched: TestDatabase, login: str, role: str) -> None:

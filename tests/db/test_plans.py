@@ -22,7 +22,7 @@ def _backlog(kernel: Kernel, count: int) -> None:
         kernel.append(*(builders.envelope(SHIPPED) for _ in range(min(1000, count - start))))
 
 
-@pytest.mark.scenario(cases=6)
+@pytest.mark.scenario(cases=4)
 @pytest.mark.req("CLM-01", "CLM-02", "CLM-07", "DLV-07")
 @pytest.mark.parametrize("planner", PLANNERS)
 def test_every_plan_does_the_same(lean_kernel: Kernel, planner: str) -> None:

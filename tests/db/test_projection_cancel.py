@@ -38,7 +38,7 @@ def elsewhere(database_server):
     database_server.drop(consumer)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("place", ["same", "other", "other, which knew its type"])
 def test_a_cancelled_revision_is_passed_over(database, kernel, request, place):
     """By deliveries that waited for it and by a rebuild. Nor does a cancelled last revision spoil the proof."""

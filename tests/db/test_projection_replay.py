@@ -166,6 +166,7 @@ async def test_a_delay_outlasts_its_deliveries(database, kernel, how):
     assert kit.rebuild(database, kit.accounts("2")).applied == 1
 
 
+@pytest.mark.scenario
 @pytest.mark.req("OPS-11", "ORD-05")
 @pytest.mark.parametrize("is_separate", [True, False])
 def test_only_known_revisions_of_other_types_are_passed_over(

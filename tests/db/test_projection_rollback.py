@@ -59,7 +59,7 @@ def follow(connection, version):
     return applied
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("is_remote", "is_served"),
     [(False, False), (False, True), (True, True)],

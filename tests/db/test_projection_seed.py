@@ -24,6 +24,7 @@ def total(version, migration):
     return made
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(
     ("migration", "is_right"),
     [

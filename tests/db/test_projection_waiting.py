@@ -90,7 +90,7 @@ def diagnosis(database):
     return diagnose(seen)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @pytest.mark.parametrize("site", ["local", "remote"], indirect=True)
 @pytest.mark.parametrize(
     ("act", "way"), [("fail 99", "retry-now"), ("fail 99", "waive"), ("reject", "redeliver"), ("reject", "waive")]
@@ -213,6 +213,7 @@ def test_an_event_that_reaches_no_handler_holds_the_line(database, fault):
         assert kit.journal(connection) == [0]
 
 
+@pytest.mark.scenario
 def test_several_quarantined_events_are_applied_in_order_however_they_are_redelivered(site):
     """A review ends no wait, and an earlier event that commits late needs none."""
     line = Line(site.database, 5)
@@ -278,6 +279,7 @@ def test_deliveries_wait_for_a_stored_event_that_the_active_version_cannot_apply
         assert kit.journal(connection) == [0, 1, 2, 3]
 
 
+@pytest.mark.scenario
 def test_an_event_that_the_last_release_let_others_pass_holds_the_line_from_now_on(site):
     """`status` advises a new version, because the repair comes too late."""
     ids = kit.append(site.shop, range(3), {1: "fail 99"})
@@ -303,6 +305,7 @@ def test_a_quarantine_of_the_last_release_stops_nothing(database):
     assert line.claim() == [1]
 
 
+@pytest.mark.scenario
 def test_the_diagnosis_names_the_event_until_it_is_finished(database):
     """Also during an attempt. It is an error once the wait has lasted a minute, or has no end."""
     line = Line(database, 2)

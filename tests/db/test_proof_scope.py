@@ -167,7 +167,7 @@ def route_names(kernel: Kernel) -> None:
     kernel.activate("3", candidate)
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("OPS-11")
 @pytest.mark.parametrize("is_separate", [True, False])
 @pytest.mark.parametrize("place", ["forgotten", "purged", "live"])
@@ -191,6 +191,7 @@ def test_fetched_events_pass_over_the_revisions_of_other_types(
     assert proved(database, producers).document["awaitedRevisions"] == ["shop/account/b/2"]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("forget", [False, True])
 def test_a_producers_lost_archive_and_its_revisions_are_waived_at_once(
     database: TestDatabase, kernel: Kernel, shop: TestDatabase, tmp_path: Path, forget: bool

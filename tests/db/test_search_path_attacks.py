@@ -148,7 +148,7 @@ def _called(victim: _Victim) -> set[int]:
     return {int(row[0]) for row in found}
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("SEC-01", "SEC-03", "SEC-04")
 @pytest.mark.parametrize("path", traps.PATHS)
 def test_no_definer_function_steps_into_a_trap(victim: _Victim, path: LiteralString) -> None:

@@ -135,7 +135,7 @@ def test_staff_see_and_change_only_what_they_are_permitted_to(site):
     assert "Ran 2 tests" in site.manage("test", "jobs")
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_the_projects_commands_are_unaffected(site):
     """The model has no table."""
     site.write(SETTINGS, urls=URLS)

@@ -120,7 +120,7 @@ class Narrowing(TransactionTestCase):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_staff_find_one_task_and_retry_only_that(site):
     """By ID or by text, also in Celery's tasks; never by a masked value, nor without the permission to read it."""
     modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": TESTS}

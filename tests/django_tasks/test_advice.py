@@ -50,6 +50,7 @@ def scheduled(site):
     return site
 
 
+@pytest.mark.scenario
 @pytest.mark.req("PER-01")
 def test_schedules_without_a_worker_get_one_advice(scheduled):
     """The verdict counts them."""

@@ -37,6 +37,7 @@ RESULTS = "select status from django_celery_results_taskresult where result like
 IDLE = "select 1 where not exists (select from seapost.outbox_deliveries where status in ('pending', 'leased'))"
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(("attempts", "options"), [(1, ""), (2, ""), (2, "acks_late=True, reject_on_worker_lost=True")])
 def test_the_result_fails_and_link_error_runs_once(site, attempts, options):

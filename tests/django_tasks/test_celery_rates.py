@@ -40,7 +40,7 @@ def mail(): record("mail")
 CALLS = "from jobs.tasks import *; [one.delay() for one in [report] * 6 + [sms] * 5 + [mail]]"
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_calls_wait_without_an_attempt_or_a_thread(site):
     """More calls wait for an hour than the queue has threads, and the other tasks still run."""
     site.write(SETTINGS, __init__=APP, tasks=TASKS)

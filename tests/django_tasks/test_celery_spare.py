@@ -126,6 +126,7 @@ CASES = [
 ]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("case", CASES)
 def test_the_spare_connection(site, case):
     """Each call that returns has stored one task."""

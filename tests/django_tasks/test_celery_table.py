@@ -236,6 +236,7 @@ def measure(site, caller, lifetime, oracle=None):
     return row
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("caller", "lifetime"),
@@ -277,6 +278,7 @@ def measure_crowd(site, caller, lifetime, app, url):
             return held + visitor.get("count")
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("broker", ["redis"], indirect=True)
 @pytest.mark.parametrize(
     ("caller", "lifetime"),

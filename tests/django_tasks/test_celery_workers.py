@@ -158,6 +158,7 @@ def test_the_worker_refuses_settings_that_cannot_work(site, settings, words):
     assert words in site.manage("seapost_worker", code=1)
 
 
+@pytest.mark.scenario
 def test_an_app_that_reads_only_the_url(site):
     """It does not see `CELERY_BROKER_TRANSPORT`."""
     app = "import celery\nfrom django.conf import settings\napp = celery.Celery(broker=settings.CELERY_BROKER_URL)"

@@ -117,6 +117,7 @@ class Lost(TestCase):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("case", ["RolledBack", "AsInAWorker", "Lost"])
 def test_every_kind_of_job_may_close_its_connections(site, case):

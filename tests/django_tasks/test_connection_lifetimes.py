@@ -69,6 +69,7 @@ def _fault(age, earlier, task, *, is_request_kept):
     return "reconnected" if is_request_kept and could_keep else None
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(("age", "has_checks"), SETTINGS)
 def test_no_task_does_worse_than_a_request(tmp_path, age, has_checks):
     """Each event happens between two calls of each kind. A task has one attempt."""
@@ -102,7 +103,7 @@ select a ->> 'reference' from seapost.event as e, seapost.task_read_v1(e.event_i
 where r.status = 'acknowledged' and a ->> 'code' <> 'lease_expired'"""
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("queue", KINDS)
 def test_a_restart_fails_only_the_tasks_that_it_interrupts(tmp_path, queue):
     """Each has one attempt. Four run at once, and a thread whose task has just succeeded may start one more."""
@@ -137,6 +138,7 @@ def test_an_outage_before_an_atomic_task_starts_keeps_its_one_attempt(tmp_path):
         assert len(shop.calls) == 2
 
 
+@pytest.mark.scenario
 def test_the_workers_own_connections_follow_the_backends_login(tmp_path):
     """The user name changes too, as with Vault. Delivery, the listener, ticks and maintenance all go on."""
     with new_shop(tmp_path) as shop:
@@ -173,7 +175,7 @@ def _burst(tasks):
     return calls
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("workers", [1, 2])
 def test_after_a_burst_a_small_site_gets_its_connections(tmp_path, workers):
     """The server has room for the workers' pools and for the site, but not also for all the tasks' connections."""
@@ -186,7 +188,7 @@ def test_after_a_burst_a_small_site_gets_its_connections(tmp_path, workers):
         assert all(requests(["first", "second", "third"], 0.3))
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize(("mode", "size"), [("session", 20), ("transaction", 4)])
 def test_behind_a_pooler_a_worker_keeps_no_connection(tmp_path, mode, size):
     """In session mode, the site would wait for it. The pooler's own list of clients shows whether one is left."""

@@ -1,5 +1,7 @@
 """The manual's handler and effect for Django, in a project without tasks."""
 
+import pytest
+
 from tests.kit.documents import DOCS, blocks_of
 from tests.kit.eventually import eventually
 
@@ -21,6 +23,7 @@ with atomic():
 """
 
 
+@pytest.mark.slow
 def test_a_sign_up_opens_an_account_and_sends_a_mail(site, database):
     """The worker finds both in the app's `inbox.py`."""
     [inbox] = (one.text for one in blocks_of(DOCS / "events/handle.md") if one.tab == "Django")

@@ -91,6 +91,7 @@ def test_a_project_s_own_tests_see_keys_refusals_and_snoozes(site):
     assert "Ran 3 tests" in site.manage("test", "jobs", "--noinput")
 
 
+@pytest.mark.slow
 @pytest.mark.req("TSK-31")
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(

@@ -214,7 +214,7 @@ async def time_out(admin, job, store, _row):
     job.note("go")
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(("row", "cause"), OUTCOMES)
 async def test_what_is_recorded_is_what_happened(site, row, cause):
     """A handler's writes commit once. An effect that has returned is not repeated."""

@@ -194,7 +194,7 @@ class Rules(TestCase):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_hooks_mistakes_and_other_backends(site):
     """One of the scheduled tasks gets its options only in an app's `ready()`."""
     schedules = "OPTIONS['SCHEDULES'] = dict.fromkeys(['jobs.tasks.poll', 'jobs.tasks.librarys'], '@daily')"

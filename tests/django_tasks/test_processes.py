@@ -74,7 +74,7 @@ def _results(site, worker):
     return [line.removeprefix("=> ") for line in output.splitlines() if line.startswith("=>")]
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_each_attempt_sends_its_signals_once_wherever_it_ends(site):
     """The child sends them, unless it has died."""
     site.write(SETTINGS, tasks=TASKS)

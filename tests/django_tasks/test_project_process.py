@@ -39,6 +39,7 @@ def test_djangos_settings_go_between_variables_and_the_file(site):
     assert "SEAPOST['SETTINGS']: values must be" in site.manage("check", code=1)
 
 
+@pytest.mark.scenario
 def test_a_web_process_loads_no_part_of_a_worker(site):
     """In a project with tasks and the admin."""
     settings = "INSTALLED_APPS = ['seapost.django', 'jobs']" + admin.SETTINGS + SETTINGS
@@ -50,7 +51,7 @@ def test_a_web_process_loads_no_part_of_a_worker(site):
     assert not loaded & {"dispatcher", "database.installer", "projections", "upkeep", "prometheus_client"}
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_migrate_loads_no_feature_that_the_project_lacks(site):
     """It reads each SQL file once. A projection that is not registered is still named, even without a route."""
     settings = "INSTALLED_APPS = ['seapost.django', 'jobs']" + SETTINGS
@@ -66,6 +67,7 @@ def test_migrate_loads_no_feature_that_the_project_lacks(site):
     assert "projection cutover jobs.inbox:sales" in site.manage("migrate")
 
 
+@pytest.mark.scenario
 def test_a_reloading_worker_runs_manage_py(site):
     """It may prepare the process, as django-configurations requires."""
     site.write()

@@ -46,6 +46,7 @@ def renaming(old, *modules):
     return RENAME.format(old=old, modules={*modules})
 
 
+@pytest.mark.scenario
 @pytest.mark.req("DJG-05")
 @pytest.mark.parametrize("name", ["_TestState", pytest.param("saved_data", marks=pytest.mark.scenario)])
 def test_a_test_still_publishes_nothing(site, name):

@@ -69,8 +69,7 @@ for name, start in STARTS.items():
 """
 
 
-@pytest.mark.slow
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("tracker", "details"),
     [("plain", False), ("event_level", False), ("event_level", True), ("no event_level", False), ("only logs", False)],

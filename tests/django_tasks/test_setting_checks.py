@@ -85,6 +85,7 @@ if django.VERSION < (6,):
     assert "no issues" in site.manage("check")
 
 
+@pytest.mark.scenario(cases=4)
 @pytest.mark.parametrize(
     ("change", "place"),
     [

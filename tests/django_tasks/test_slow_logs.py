@@ -56,7 +56,7 @@ for start in [plain.enqueue, atomic.enqueue, celerys.delay] * 6:
 """
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_every_task_ends_while_the_mail_to_admins_hangs(site):
     """The mails follow, with their exceptions. Their backend writes to the database, which is no write of a task."""
     site.database.connect(autocommit=True).execute("create table sent (mail int)")
@@ -69,7 +69,7 @@ def test_every_task_ends_while_the_mail_to_admins_hangs(site):
         eventually(lambda: all(f"'of {name}'" in mails.read_text() for name in ("plain", "atomic", "celerys")))
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_a_stop_prints_the_records_that_wait_for_a_hung_handler(site):
     """Only these have the exceptions' messages."""
     site.write(MAILING, __init__=CELERY, tasks=TASKS, mail=HANGING)

@@ -132,7 +132,7 @@ def by_task(texts):
     return Counter(re.search(r"jobs\.tasks\.(\w+)", one)[1] for one in texts)
 
 
-@pytest.mark.scenario(cases=4)
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("settings", "messages", "mails"),
     [
@@ -167,6 +167,7 @@ for name in ("django.tasks", "django_tasks"):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(
     ("settings", "calls", "messages"),

@@ -138,6 +138,7 @@ class Pages(TestCase):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.req("DJG-07", "DJG-08")
 def test_each_example_does_what_its_page_says(site):
     """In one project, whose settings combine those of all pages."""

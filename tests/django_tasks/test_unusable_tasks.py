@@ -124,7 +124,7 @@ def fail_twice(site, names):
         return " ".join(status.split()), worker.finish().stderr
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_each_fault_has_its_own_cause_and_uses_no_attempt(site):
     """With one attempt allowed, each is tried again. Only a task that is not there is a warning, as in any rollout."""
     _, log = fail_twice(site, FAULTS)

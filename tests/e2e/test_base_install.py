@@ -90,7 +90,7 @@ async def test_an_embedded_worker_names_the_extra_before_it_connects(variables, 
             pass
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.parametrize(("name", "hidden"), [("orbit", "seapost"), ("oceanway", "cryptography")])
 def test_a_products_command_and_console_name_its_server_extra(name, hidden):
     """The command prints one line, and an import ends with it."""

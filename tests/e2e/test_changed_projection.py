@@ -356,7 +356,8 @@ def table_dropped_and_created_again(shop: Shop) -> None:
     assert "A rebuild does not refill a table" in shop.projection("rebuild", 8)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "story",
     [

@@ -47,6 +47,7 @@ def test_init_keeps_no_password_in_a_file(folder: Path, empty_database: TestData
     assert "SEAPOST_DATABASE_DSN" in (folder / "seapost.toml").read_text(encoding="utf-8")
 
 
+@pytest.mark.scenario
 def test_init_without_a_database_brings_its_own(folder: Path) -> None:
     """With nothing but the wheel, `init` and then `status` work, and no server stays behind."""
     done = seapost("init", "--json", folder=folder)

@@ -144,6 +144,7 @@ def test_manage_test_stays_in_the_test_database(database_server, manage):
         assert own.connect().execute("select to_regnamespace('seapost')").fetchone() == (None,)
 
 
+@pytest.mark.scenario
 def test_a_run_without_a_test_database_leaves_the_real_events_alone(database, manage, tmp_path):
     """Django creates no test database for a plain `unittest.TestCase`."""
     manage(database.dsn, "migrate")

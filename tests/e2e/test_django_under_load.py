@@ -187,8 +187,9 @@ def load(port):
     return names
 
 
+@pytest.mark.scenario(cases=1)
+@pytest.mark.slow
 @pytest.mark.req("DJG-01", "DJG-03", "DJG-05")
-@pytest.mark.scenario(cases=2)
 @pytest.mark.timeout(4 * PATIENCE_SECONDS)
 @pytest.mark.parametrize(("server", "connections", "plan", "mode"), [*ROOMY, *SMALL])
 def test_every_request_is_answered_and_every_task_runs_once(tmp_path, database, server, connections, plan, mode):

@@ -47,7 +47,7 @@ with db.sessions() as session:
 """
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_the_shop_is_built_tested_and_deployed(folder, monkeypatch):
     """Each page builds on the last. No login is a superuser, and the deployed one has only what the page grants."""
     *building, deploying = SHOP

@@ -278,6 +278,7 @@ def test_the_fastapi_page_works_with_an_async_session(fastapi, empty_database, s
     _serve(fastapi, smtp, empty_database)
 
 
+@pytest.mark.scenario
 def test_the_rest_of_the_fastapi_page_runs(fastapi, smtp):
     """Alembic, the separate worker and a test that commits work as printed."""
     upgrade = "".join(f"    {line}\n" for line in fastapi.blocks()["env.py"].splitlines())

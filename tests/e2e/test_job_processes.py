@@ -105,7 +105,7 @@ JOBS = {method: POOL.replace("METHOD", method) for method in ("fork", "spawn", "
 }
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("job", JOBS)
 def test_a_job_with_children_succeeds_and_its_worker_goes_on(database, tmp_path, job):
     """Until it gets a signal of its own."""

@@ -183,7 +183,7 @@ def test_a_first_version_is_named_by_migrate_and_set_up_by_the_command(site: Sit
     assert "not registered" not in site.run("migrate --app sums:to_first") + site.run("status")
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 def test_a_deployment_keeps_the_routes_with_the_readers(site: Site) -> None:
     """New code before the cutover and old code after it both deploy. Asking for such routes outright is refused."""
     assert "They stay with version 1" in site.run("migrate --app views:to_second")

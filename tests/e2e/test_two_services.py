@@ -126,7 +126,7 @@ def test_the_tutorial_stays_within_its_budget() -> None:
         assert set(re.findall(SETTING, STEPS[step].text)) == set(re.findall(SETTING, omitted))
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_the_tutorial_bills_an_order_and_then_a_new_event_type(migrated: Site) -> None:
     """Every command succeeds, and the refund arrives without an operator although billing was replaced last."""
     with new_site(migrated) as site:

@@ -64,7 +64,7 @@ def _assert_all_acknowledged(scene: Scene) -> None:
     scene.assert_kept()
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("TST-27", "TST-28", "TST-34", "CLM-04", "CLM-08", "DLV-12", "DLV-14", "PUB-09", "F30", "F32")
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.point.replace(" ", "-"))
 def test_a_dispatcher_with_its_inbox_dies_at_any_point(each_scene: Scene, case: Case) -> None:
@@ -85,7 +85,7 @@ def test_a_dispatcher_with_its_inbox_dies_at_any_point(each_scene: Scene, case: 
     _assert_all_acknowledged(scene)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("TST-27", "TST-28", "TST-34", "GEN-16", "DLV-14", "CLM-04", "F15")
 @pytest.mark.parametrize(
     "case", [case for case in CASES if case.point in PROCESS_POINTS], ids=lambda case: case.point.replace(" ", "-")
@@ -102,7 +102,7 @@ def test_a_dispatcher_dies_and_its_consumer_lives(scene: Scene, case: Case) -> N
     _assert_all_acknowledged(scene)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("TST-27", "TST-34", "GEN-16", "DLV-13", "F32", "NEG-46")
 @pytest.mark.parametrize(
     "case", [case for case in CASES if case.point not in PROCESS_POINTS], ids=lambda case: case.point.replace(" ", "-")

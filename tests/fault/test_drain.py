@@ -54,6 +54,7 @@ def _in_flight(scene: Scene, settings: dict[str, float], *, twice: bool) -> Gene
     scene.assert_kept()
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("F16", "F20")
 @pytest.mark.parametrize(
     ("settings", "twice"), [(AT_ONCE, False), (PATIENT, True)], ids=["the grace is over", "asked twice"]

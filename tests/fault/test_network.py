@@ -40,6 +40,7 @@ def wire(scene: Scene) -> Iterator[Proxy]:
         yield proxy
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("GEN-16", "DLV-14", "TST-34")
 @pytest.mark.parametrize("number", [1, 100, 2_000], ids=["at its start", "in its head", "in its body"])
 def test_a_response_is_cut(scene: Scene, wire: Proxy, number: int) -> None:

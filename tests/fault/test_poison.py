@@ -37,7 +37,7 @@ def _assert_isolated(scene: Scene, poison: UUID, dead: list[Worker]) -> None:
     scene.assert_kept()
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.req("F20", "RTY-02", "DLV-13")
 @pytest.mark.parametrize("refused", [0, 5], ids=["back at once", "back after some refused calls"])
 def test_poison_kills_its_consumer(scene: Scene, refused: int) -> None:

@@ -40,7 +40,7 @@ with psycopg.connect(dsn, autocommit=True) as connection:
 """
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("F68", "RET-09")
 @pytest.mark.parametrize("inside", ["after", "inside"])
 @pytest.mark.parametrize("step", ["extend", "begin", "examine", "leave", "drop"])

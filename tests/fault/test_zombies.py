@@ -49,7 +49,7 @@ def _await_renewals(scene: Scene, number: int) -> None:
         scene.await_true(lambda before=before: _first_expiry(scene) not in {before, None}, "a renewed lease")
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("F14", "CLM-07", "CLM-08", "CLM-09", "DLV-15", "TST-30", "TST-33")
 @pytest.mark.parametrize(
     "point",
@@ -81,6 +81,7 @@ def test_a_frozen_worker_wakes_after_its_lease(scene: Scene, point: Point) -> No
     scene.assert_kept()
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("CLM-05", "CLM-09", "DLV-15", "TST-30", "TST-33", "F14")
 @pytest.mark.parametrize("point", [Point.ANSWERED, Point.SETTLE_UNSENT], ids=lambda point: point.replace(" ", "-"))
 def test_a_settle_of_the_former_holder_leaves_the_new_lease_alone(scene: Scene, point: Point) -> None:

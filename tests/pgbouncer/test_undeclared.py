@@ -96,6 +96,7 @@ def test_a_statement_outside_transactions_never_escapes_its_role(pooled) -> None
         connect(pooled, SessionOptions(role="no_such_role"))
 
 
+@pytest.mark.scenario
 def test_commands_leave_nothing(pooled, tmp_path) -> None:
     """Those that need a session of their own refuse, and the others work."""
     env = {"DATABASE_URL": pooled, "SEAPOST_MAINTENANCE_ARCHIVE_TO": str(tmp_path)}

@@ -57,7 +57,7 @@ def test_concurrent_replacements_leave_one_event(database, lean_kernel, sessions
     assert lean_kernel.rows("select event_id from seapost.delivery_ready") == [(builders.event_id_of(last),)]
 
 
-@pytest.mark.scenario(cases=10)
+@pytest.mark.scenario(cases=4)
 @LEVELS
 @pytest.mark.parametrize("uses", ["rr", "crr", "rcr", "c"])
 def test_a_name_stays_locked_through_all_its_uses(database, lean_kernel, sessions, level, uses):

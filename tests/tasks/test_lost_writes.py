@@ -192,7 +192,7 @@ def run_all(database, inbox, programs):
     return run_until_idle(database, inbox)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("kind", ["effect", "handler", "prepare", "asyncpg", "psycopg"])
 def test_a_job_succeeds_only_if_it_has_lost_nothing(database, engine, column, kind):
     """The inbox has no adapter, and no program runs twice."""

@@ -75,6 +75,7 @@ def await_rounds_of_recovery(fleet):
     eventually(lambda: began.update(fleet.column(ASKED)) or len(began) > 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", ["idle", pytest.param("starting", marks=pytest.mark.scenario)])
 def test_the_first_worker_to_reconnect_leaves_the_jobs_of_the_other_alone(fleet, linked, other):
     """Default settings, and 70 seconds by the database's clock. One job ends during the outage, and two after it."""

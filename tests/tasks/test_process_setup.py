@@ -134,7 +134,7 @@ def _process_id() -> int:
     return os.getpid()
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.usefixtures("sessions")
 def test_a_job_has_the_surroundings_of_a_thread_and_none_of_the_workers_memory(tmp_path, database):
     """Its log reaches a handler that only the worker has, and a write that it does not commit fails it."""

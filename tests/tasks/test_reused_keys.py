@@ -65,6 +65,7 @@ def test_a_redelivery_runs_the_latest_call_of_each_key(database, capsys):
     assert (command(database, *redeliver, "--event", clicks.ids[0]), clicks.run()) == (0, [0])
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("is_retired", [False, True])
 def test_a_command_names_the_later_call_before_it_asks(database, capsys, monkeypatch, is_retired):
     """With its present state. A key's latest call, and one without a key, get no warning."""

@@ -57,6 +57,7 @@ def store(_connection):
     raise ConnectionError
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(("function", "atomic"), [(fetch, False), (fetch_async, False), (store, True)])
 async def test_every_task_runs_while_a_handler_hangs(database, column, handler, function, atomic):
     """The handler later gets each record, with its exception and the task's context variables."""

@@ -68,6 +68,7 @@ class Provider:
         return found.state, found.error
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.usefixtures("sessions")
 @pytest.mark.parametrize("is_atomic", [False, True])
 def test_a_snooze_waits_as_asked_and_uses_no_attempt(database, column, is_atomic):

@@ -90,6 +90,7 @@ async def test_a_call_that_has_failed_before_is_not_retrying_while_it_is_paused(
     assert (column(LISTED), column("select failure_count from seapost.delivery_ready")) == (["pending"], [1])
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("is_atomic", [False, True])
 async def test_a_call_with_a_place_waits_for_resumable_code(database, column, tmp_path, is_atomic):
     """The application is rolled back, and deployed again."""
@@ -205,6 +206,7 @@ async def test_an_operator_retires_a_running_call_after_its_step(database, colum
     assert loader.task.result(loader.connection, call).progress == len(column(NOTES))
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("PER-01")
 @pytest.mark.parametrize("fails", [0, 1])
 async def test_a_paused_tick_is_not_replaced_and_the_next_waits_for_it(database, column, fails):

@@ -60,6 +60,7 @@ def _drill(kernel: Kernel, root: Path, target: TestDatabase) -> RestoreDrillEvid
     ).run()
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RET-07", "TST-43", "RET-05")
 def test_a_drill_restores_everything_and_builds_the_same_view(
     database: TestDatabase, kernel: Kernel, tmp_path: Path, target: TestDatabase
@@ -85,6 +86,7 @@ def test_a_drill_restores_everything_and_builds_the_same_view(
     ) == [(True, "seapost test")]
 
 
+@pytest.mark.scenario
 def test_a_drill_names_a_handler_that_fails(
     database: TestDatabase, kernel: Kernel, tmp_path: Path, target: TestDatabase
 ) -> None:
@@ -97,6 +99,7 @@ def test_a_drill_names_a_handler_that_fails(
         Drill(archives, target.dsn, actor="tester", runtime="seapost test", projections=[broken]).run()
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RET-07", "TST-38")
 def test_a_baseline_needs_evidence_that_passed_about_this_very_archive(
     database: TestDatabase, kernel: Kernel, tmp_path: Path, target: TestDatabase

@@ -79,7 +79,7 @@ def _receipt(document: dict[str, object]) -> None:
     document["deliveries"][0]["acknowledgement"]["receipt"] = "{}"  # pyright: ignore[reportIndexIssue]
 
 
-@pytest.mark.scenario(cases=11)
+@pytest.mark.scenario(cases=5)
 @pytest.mark.req("TST-38", "RET-05")
 @pytest.mark.parametrize(
     ("damage", "line", "words"),

@@ -316,6 +316,7 @@ async def test_a_separate_consumer_needs_no_registration(shop):
     assert shop.sql(shop.consumer, "select step, revision from applied order by n") == [("a1", 1), ("a2", 2), ("a3", 3)]
 
 
+@pytest.mark.scenario
 async def test_a_separate_consumer_with_manual_registration(shop):
     """It gets nothing until the guide's command has run."""
     exec(SHOP.replace('Inbox("billing")', 'Inbox("billing", require_registration=True)'), shop.shop)  # noqa: S102
@@ -339,6 +340,7 @@ async def test_the_command_names_a_conflict_and_accepts_it_on_request(shop):
     assert (done.code, done.document["evidence"]["accepted"]) == (0, [{"name": "reused_revision", "rows": 1}])
 
 
+@pytest.mark.scenario
 async def test_a_replay_is_the_way_out_for_undelivered_events(shop):
     """Routing the version is not enough."""
     routes = (

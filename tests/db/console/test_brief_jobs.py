@@ -11,6 +11,7 @@ from tests.kit.console import TOKEN, client, fields, place, route
 pytestmark = pytest.mark.req("RTY-07")
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(("action", "done"), [("retry", "queued"), ("retire", "retired")])
 async def test_the_console_stops_in_time_and_says_how_many_are_left(database, lean_kernel, monkeypatch, action, done):
     """Repeating the action takes the rest. A job whose request died is cancelled, and an operator's own is not."""

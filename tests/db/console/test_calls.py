@@ -61,6 +61,7 @@ async def shown(database, event_id, *options):
     return await command(database, "event", "show", event_id, *options)
 
 
+@pytest.mark.scenario
 async def test_every_place_names_a_calls_state_as_its_result_does(database, shop):
     """The list, the page and the command; none says `published`."""
     jobs, export = shop
@@ -100,6 +101,7 @@ async def test_a_value_needs_the_permission_and_has_the_masks_of_a_payload(datab
     assert document["value"] == value
 
 
+@pytest.mark.scenario
 async def test_a_call_and_its_hook_link_to_each_other(database, shop):
     """Each failed call has its own. An event that only names the call as its cause is no hook."""
     jobs, export = shop
@@ -124,6 +126,7 @@ async def test_a_call_and_its_hook_link_to_each_other(database, shop):
     assert f"{hooks[calls[0]]} (apologize, succeeded)" in await shown(database, calls[0])
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("state", ["retired", "running"])
 async def test_a_retired_call_names_who_retired_it_and_why(database, shop, state):
     """Also while its last attempt still runs. The reason stays text."""

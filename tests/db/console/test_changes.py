@@ -33,6 +33,7 @@ async def confirm(browser, page, case="obsolete"):
     return visible(done.text)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("is_ordered", [False, True])
 async def test_a_running_attempt_is_the_last_however_it_ends(database, lean_kernel, is_ordered):
     """A failure, a rejection and a lost lease retire the delivery under the operator's job. A success counts."""
@@ -101,6 +102,7 @@ async def test_the_retrying_include_those_whose_retry_is_running(database, lean_
     assert fields(await preview(browser, state="retrying"))["events"] == str(failed)
 
 
+@pytest.mark.scenario
 async def test_what_a_colleague_has_retired_reads_already_retired(database):
     """In the answer to an earlier preview, and in a later preview of the same rows."""
     route(database, "billing")

@@ -84,6 +84,7 @@ async def test_groups_find_the_failures_behind_older_delayed_deliveries(database
         assert [(one.state, one.cause, one.count, one.is_capped) for one in groups] == expected
 
 
+@pytest.mark.scenario
 async def test_the_list_filters_pages_and_groups(database, lean_kernel, monkeypatch, tmp_path):
     """The result is the same whether a queue is read whole or in windows, and in the CLI."""
     staged = await stage(database, lean_kernel)

@@ -32,6 +32,7 @@ async def fail(database):
     return [str(one) for one in ids]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("SEC-18", "RTY-06")
 async def test_messages_group_and_select_deliveries_only_with_the_permission(database):
     """An action on a group covers that message and key only."""

@@ -81,6 +81,7 @@ async def test_a_row_has_the_order_and_the_line(database):
     assert links(listed).isdisjoint({"/projections", "/archives", "/retention"})
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("SEC-17", "SEC-18")
 @pytest.mark.parametrize("details", [False, True])
 async def test_without_the_permission_only_the_line_is_shown(database, details):
@@ -94,6 +95,7 @@ async def test_without_the_permission_only_the_line_is_shown(database, details):
     assert "--allow-payloads" in pages[0]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("SEC-17", "SEC-18")
 @pytest.mark.parametrize("details", [False, True])
 async def test_the_diagnosis_has_the_line_and_no_message(database, details):
@@ -136,6 +138,7 @@ def test_a_pasted_command_points_to_manage_py(tmp_path, monkeypatch):
         database_url(settings=settings)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RTY-06", "RTY-07")
 async def test_one_retry_serves_waiting_and_quarantined_rows(database):
     """It asks for an approval only where one is required, and a refusal changes nothing."""

@@ -50,6 +50,7 @@ async def found(browser, path, **query):
     return sorted(listed(await browser.get(path, params=query, follow_redirects=True)))
 
 
+@pytest.mark.scenario
 async def test_a_task_is_found_without_its_module(database, jobs):
     """A whole name comes first, so the links to a task's jobs list no others. The actions keep the wider filter."""
     names = "shop.tasks.send_invoice", "crm.send_invoice", "shop.resend_invoice", "build", "reports.build"
@@ -65,6 +66,7 @@ async def test_a_task_is_found_without_its_module(database, jobs):
     assert "2 of 2 retired." in await retire(browser, type=typed)
 
 
+@pytest.mark.scenario
 async def test_a_schedule_is_found_by_the_name_that_is_shown(database):
     """Its name need not be its task's."""
     jobs = seapost.Queue()
@@ -113,6 +115,7 @@ async def test_a_filter_that_names_nothing_known_says_so(database, jobs):
         await Operator(database.dsn).deliveries(DeliveryFilter(since=datetime.now(UTC).replace(tzinfo=None)))
 
 
+@pytest.mark.scenario
 async def test_a_job_whose_lease_has_expired_is_interrupted(database, jobs):
     """No worker is left to recover it. A job with a valid lease still runs."""
     lost, running = enqueue(database, jobs.task(refuse), 2)
@@ -134,6 +137,7 @@ async def test_a_job_whose_lease_has_expired_is_interrupted(database, jobs):
     assert re.search(f"{lost} +refuse +interrupted", await command(database, "delivery", "list"))
 
 
+@pytest.mark.scenario
 async def test_a_retired_job_is_listed_as_retired(database, jobs):
     """The list of failures has it beside the quarantined, from a time on if one is given."""
     task, browser = jobs.task(refuse), console(database, actions=True)
@@ -173,6 +177,7 @@ async def test_a_job_that_was_retired_while_it_ran_gets_no_failure_task(database
     assert apologies == [other]
 
 
+@pytest.mark.scenario
 async def test_the_audit_log_counts_running_jobs_and_names_a_single_one(database, jobs):
     """A job that an earlier retirement has covered is not counted again."""
     ids, browser = enqueue(database, jobs.task(refuse), 6), console(database, actions=True)

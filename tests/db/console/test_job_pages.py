@@ -32,7 +32,7 @@ def linked_jobs(page, own):
     return {one[-36:] for one in links(page) if re.fullmatch(r"/events/[\w-]{36}", one)} - {str(own)}
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("TSK-41")
 @pytest.mark.parametrize("state", ["new", "retrying", "running", "interrupted"])
 async def test_cancel_ends_a_job_and_is_audited_once(database, jobs, state):
@@ -65,6 +65,7 @@ async def test_cancel_ends_a_job_and_is_audited_once(database, jobs, state):
     assert f"/events/{job}" in links(await browser.get("/audit"))
 
 
+@pytest.mark.scenario
 @pytest.mark.req("TSK-41", "SEC-18")
 async def test_cancel_refuses_what_it_must(database, jobs):
     """A user without the permission, a database that requires approval, a job that has ended, and another event."""

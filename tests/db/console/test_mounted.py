@@ -79,6 +79,7 @@ async def test_a_form_that_met_an_outage_works_afterwards(database, statuses):
     assert statuses() == ["retired"] * 3
 
 
+@pytest.mark.scenario
 async def test_an_outage_in_the_middle_of_an_action_claims_no_outcome(database, statuses):
     """The connection is lost while its statement waits for a lock. A new preview finishes what is left."""
     with Proxy.before_database(database.dsn) as proxy, database.connect(autocommit=True) as holder:

@@ -119,6 +119,7 @@ async def test_actions_are_audited_and_redelivery_follows_its_preview(database):
     assert [one.actor for one in (await operator.audit_log()).items if "pause" in one.action] == [MARKUP]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("SEC-18")
 async def test_read_only_sections_page_under_their_base(database):
     """They ignore the user's permissions, and the next page keeps the base and the filter."""
@@ -176,6 +177,7 @@ async def test_an_unfinished_rebuild_shows_its_progress(database, tmp_path):
         assert ("private" in page.text) is payloads
 
 
+@pytest.mark.scenario
 async def test_error_pages(database, empty_database):
     """Each says what is wrong."""
     browser = opened(database)

@@ -37,7 +37,7 @@ def loading(database):
         return jobs, load, str(load.enqueue(connection))
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 async def test_a_paused_call_waits_with_its_masked_place(database, loading):
     """Nothing calls it retrying or failed, and only a reader of payloads sees the place."""
     (jobs, load, call), connection = loading, database.connect(autocommit=True)
@@ -92,6 +92,7 @@ async def test_without_the_flag_status_shows_only_a_checkpoints_numbers(database
     assert "ada@" not in printed
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("state", ["running", "waiting"])
 async def test_a_cancelled_call_reads_cancelled_and_keeps_its_place(database, loading, state):
     """It was cancelled during a step, or while it was paused."""

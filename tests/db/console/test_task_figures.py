@@ -68,7 +68,7 @@ def shop(database):
     return jobs, send, charge, flaky, repaired
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 async def test_each_figure_opens_its_jobs(database, shop):
     """Before and after a heartbeat has counted the successes. Another queue has a task of the same name."""
     (jobs, send, charge, flaky, _), mail, browser = shop, seapost.Queue("mail"), console(database, actions=True)
@@ -254,6 +254,7 @@ def test_the_figures_read_no_job_that_was_counted(database, lean_kernel):
     assert (before.read >= 2_000, after.read, lean_kernel.rows(query)) == (True, 0, [(2_000,)])
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("TSK-40")
 @pytest.mark.parametrize("fails", [False, True])
 async def test_a_schedule_shows_its_last_run(database, fails):

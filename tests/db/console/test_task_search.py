@@ -52,6 +52,7 @@ def words(page):
     return html.unescape(re.sub(r"<[^>]+>", "", page.text))
 
 
+@pytest.mark.scenario
 async def test_an_action_takes_only_what_the_search_found(database, calls):
     """With or without ticked rows. A masked value is neither shown nor found."""
     browser = console(database, actions=True, payloads=True)

@@ -43,6 +43,7 @@ def priorities(claims):
     return [json.loads(one.envelope)["payload"].get("$priority", 0) for one in claims]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(("limit", "shards"), [(1, 1), (7, 1), (500, 1), (7, 4)])
 def test_the_highest_priority_goes_first_and_then_the_oldest(queue, limit, shards):
     """Every priority twice, with both kinds of event type."""

@@ -62,7 +62,7 @@ def test_each_destination_isolates_for_itself(kernel: Kernel) -> None:
     assert (kernel.status(event_id, BILLING), kernel.status(event_id, "search")) == ("quarantined", "acknowledged")
 
 
-@pytest.mark.scenario(cases=20)
+@pytest.mark.scenario(cases=9)
 @pytest.mark.req("DLV-05", "REF-07", "STO-24", "AMB-18")
 @pytest.mark.parametrize("code", [*ErrorCode, "dead_letter", ""])
 def test_only_closed_reasons_are_accepted(kernel: Kernel, code: str) -> None:

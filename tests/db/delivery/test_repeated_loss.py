@@ -71,6 +71,7 @@ def test_only_the_job_that_was_lost_most_often_counts_a_failure(kernel, clock, l
     assert failures[-1][SEARCH] == 0
 
 
+@pytest.mark.scenario
 def test_status_names_the_event_while_it_waits_and_while_it_runs(kernel, clock, each_guard_database, tmp_path):
     """One loss is an ordinary crash."""
     [event_id] = kernel.append_new()

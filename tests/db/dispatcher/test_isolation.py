@@ -31,6 +31,7 @@ DEAD = "dead.happened@1"
 DEAD_DESTINATIONS = 50
 
 
+@pytest.mark.scenario
 async def test_fifty_hanging_destinations_hold_up_nobody(database: TestDatabase, lean_kernel: Kernel) -> None:
     """With every lane of fifty destinations stuck in calls that never end, over a pool of eight connections, a healthy
     destination delivers two hundred events, and its claims wait for none of those calls.
@@ -89,6 +90,7 @@ async def test_the_lane_that_waits_for_a_probe_wakes_with_its_answer(
         await all_acknowledged(lean_kernel, 40)
 
 
+@pytest.mark.scenario
 async def test_a_quiet_tenant_is_in_the_next_call(database: TestDatabase, lean_kernel: Kernel) -> None:
     """With a loud tenant's thousands waiting and both lanes in a call, an event of a quiet one is in one of the next
     two claims: it waits for no more than the calls that are out.

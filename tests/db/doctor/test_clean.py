@@ -82,6 +82,7 @@ async def test_partitions_may_be_added(each_guard_database: TestDatabase) -> Non
     assert _told(await examine(connection)) == []
 
 
+@pytest.mark.scenario
 async def test_gates_may_be_made(database: TestDatabase) -> None:
     """What functions make at run time belongs to the release: one example stands for all of its family."""
     connection = await database.connect_async(autocommit=True)
@@ -104,6 +105,7 @@ async def test_logins_may_be_members(database: TestDatabase) -> None:
         assert _told(await examine(connection)) == []
 
 
+@pytest.mark.scenario
 async def test_an_examination_leaves_nothing_behind(database: TestDatabase) -> None:
     """Neither settings nor temporary views outlive it, inside the caller's transaction or without one."""
     connection = await database.connect_async(autocommit=True)

@@ -50,6 +50,7 @@ async def test_a_drift_is_found(drift: Drift, databases: dict[bool, TestDatabase
     assert exit_code(examination.findings) is ExitCode.FAILED
 
 
+@pytest.mark.scenario
 def test_a_drift_ends_the_command_with_1(database: TestDatabase, capsys: pytest.CaptureFixture[str]) -> None:
     """The command finds what was committed by somebody else; without it, the exit code is 0."""
     assert run(["doctor", "--json", "--dsn", database.dsn]) is ExitCode.DONE

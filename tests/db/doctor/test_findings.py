@@ -31,6 +31,7 @@ async def _texts(connection: AsyncConnection, kind: FindingKind, *, batch: int =
     return [one.text for one in (await examine(connection, batch=batch, dispatchers=dispatchers)).of(kind)]
 
 
+@pytest.mark.scenario
 def test_facts_that_contradict_each_other_are_told(database: TestDatabase, doctor: Doctor) -> None:
     """A row of audit_places is a defect, exit 7, and is not looked for with --no-audit."""
     with database.connect() as connection:
@@ -142,6 +143,7 @@ async def test_an_unwise_place_is_told(statements: str, kind: FindingKind, text:
     assert len([one for one in told if one.startswith(text)]) == 1, told
 
 
+@pytest.mark.scenario
 async def test_a_lock_table_that_settling_may_fill_is_told(database: TestDatabase) -> None:
     """Half of the lock table is the most that batches times dispatchers may need."""
     connection = await database.connect_async(autocommit=True)
@@ -176,6 +178,7 @@ def test_a_person_reads_a_table_and_a_count(database: TestDatabase, capsys: pyte
     assert "'lean'::text || ''::text" in view
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F77")
 async def test_who_holds_an_old_snapshot_is_told(database: TestDatabase) -> None:
     """A session that keeps dead rows is named with the age of its snapshot; a young one is nobody's concern."""

@@ -64,7 +64,7 @@ async def test_event_never_received_is_not_found(known: Known) -> None:
     assert await read(behind, arguments | {"eventId": str(claim().fence.event_id)}) == ("not_found", None, None)
 
 
-@pytest.mark.scenario(cases=10)
+@pytest.mark.scenario(cases=7)
 @pytest.mark.req("NEG-11", "RCP-58", "RCP-59", "AMB-44")
 @pytest.mark.parametrize(
     ("name", "value"),

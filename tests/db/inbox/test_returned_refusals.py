@@ -17,7 +17,7 @@ RESULTS = {
 }
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("kind", ["consumer", "batch", "effect", "async consumer", "async effect", "on_many"])
 def test_a_returned_refusal_is_raised(database, kind):
     """Other results are still ignored."""

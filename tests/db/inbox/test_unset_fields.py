@@ -17,6 +17,7 @@ class Copied(Edited, type="customer.copied@1", partial=False):
     """Says that the difference does not matter."""
 
 
+@pytest.mark.scenario(cases=5)
 @pytest.mark.req("APP-03")
 @pytest.mark.filterwarnings("ignore:A consumer of")
 @pytest.mark.parametrize(

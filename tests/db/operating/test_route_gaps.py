@@ -44,6 +44,7 @@ async def notice(database):
     return one
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("applications", [[NEW], []], ids=["with the application", "without"])
 async def test_events_from_before_the_first_report_are_replayed(database, tmp_path, applications):
     """The producer is rolled out before the dispatcher. Neither time nor a partial replay ends the notice."""
@@ -67,6 +68,7 @@ async def test_events_from_before_the_first_report_are_replayed(database, tmp_pa
     assert (await run_until_idle_async(database, inbox("billing", Ordered))).acknowledged == 7
 
 
+@pytest.mark.scenario
 async def test_a_replay_of_the_type_without_its_version_ends_the_notice(database, tmp_path):
     """That of another type does not."""
     apply(database, NEW, OLD)
@@ -78,6 +80,7 @@ async def test_a_replay_of_the_type_without_its_version_ends_the_notice(database
         assert await shown(database) == left
 
 
+@pytest.mark.scenario
 async def test_a_removal_that_no_process_saw_is_replayed_exactly(database, tmp_path):
     """Twice. The events from before the destination was added are not sent."""
     apply(database, OLD)
@@ -130,7 +133,7 @@ async def test_a_rename_that_keeps_the_consumer_misses_nothing(database):
     assert await shown(database) == []
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("case", ["own", "skip"])
 @pytest.mark.parametrize(
     ("before", "after", "cause"),

@@ -31,6 +31,7 @@ async def notes(database):
     return (await runtime.Operator(database.dsn).status()).route_notes
 
 
+@pytest.mark.scenario
 async def test_the_events_of_a_site_that_still_has_a_removed_route_are_noted_for_a_week(database, tmp_path):
     """The site has no worker, and ends before its next comparison. Earlier and later events do not count."""
     apply(database, shop("stock", "billing"))

@@ -62,7 +62,7 @@ async def test_apply_stays_exact_and_the_refusal_is_still_a_choice(database):
     assert [one.destination for one in runtime.apply_routes(OLD, database.dsn).removed] == ["billing"]
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("destinations", [["stock"], ["mail"], []], ids=["inbox stays", "inbox goes", "unrouted"])
 async def test_a_removed_event_type_can_be_appended_until_routes_apply(database, destinations, monkeypatch):
     """What the old site appends meanwhile is delivered, and a new worker raises no alert about the route."""

@@ -51,7 +51,7 @@ def test_each_call_sees_the_one_before(lean_kernel, setting):
     assert (cancel(kernel, "n"), kernel.count("delivery_ready"), kernel.count("name_turn")) == ("cancelled", 0, 0)
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("before", "calls"),
     [((), (replace,)), ((), (cancel,)), ((append,), (cancel,)), ((), (cancel, append))],

@@ -103,6 +103,7 @@ async def test_status_names_a_tick_that_no_worker_runs(database, clock, tmp_path
     assert appended(database) == [3]
 
 
+@pytest.mark.scenario
 async def test_a_new_expression_starts_after_the_ticks_that_were_due(database, clock):
     """Without an apply. It adds no ticks to the past, and old code that returns catches up by its own expression."""
     database.route(shop())

@@ -46,6 +46,7 @@ def test_a_case_is_optional_and_nothing_is_set_twice(kernel: Kernel, event_id: U
     assert kernel.count("audit_records") == records
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-08")
 def test_only_a_quarantined_delivery_can_be_acknowledged(kernel: Kernel) -> None:
     """A pending delivery, and one that does not exist, is no quarantine."""

@@ -42,6 +42,7 @@ async def deliver(database, destination):
     return steps
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("is_purged", [False, True])
 async def test_a_renamed_destination_has_the_history_of_its_old_name(database, tmp_path, is_purged):
     """Replay queues nothing that cannot be acknowledged. After a restore, reconcile brings it back, in order."""

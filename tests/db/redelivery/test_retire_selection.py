@@ -63,6 +63,7 @@ async def test_retiring_a_delivery_frees_only_its_key(each_guard_database, kerne
     assert ([key for key, *_ in blocked(kernel)], kernel.defects()) == (["order/c"], [])
 
 
+@pytest.mark.scenario
 def test_the_command_selects_like_redelivery(database, lean_kernel, capsys):
     """Each filter narrows the selection, a dry run changes nothing, and each job is audited."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)

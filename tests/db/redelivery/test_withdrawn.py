@@ -15,6 +15,7 @@ class Noted(seapost.Event, type="note.written@1", producer="shop"):
     """An event without content."""
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("way", ["--withdrawn", "--event={}"])
 def test_a_replay_leaves_out_a_withdrawn_delivery_and_says_how_to_send_it(database, lean_kernel, capsys, way):
     """What was retired by type is sent. Once an operator has sent the withdrawn one, it is like any other."""

@@ -42,6 +42,7 @@ def rotate(database, kernel, clock):
     retention.extend()
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("roles", ["separate", pytest.param("single", marks=pytest.mark.scenario)])
 async def test_a_read_only_login_dumps_new_partitions(database_server, database, roles):
     """`doctor` reports its grant once, at the table."""
@@ -66,7 +67,7 @@ async def test_a_read_only_login_dumps_new_partitions(database_server, database,
         assert [subject for subject, _ in before if subject.startswith("partition")] == []
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(
     ("script", "copied", "is_reported"),
     [

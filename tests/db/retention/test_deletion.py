@@ -173,6 +173,7 @@ async def test_what_must_stay_keeps_no_neighbour_and_is_named(each_guard_databas
     assert kernel.defects() == []
 
 
+@pytest.mark.scenario
 async def test_a_deleted_event_is_recognized_and_missed_by_name(database, lean_kernel):
     """Repeats change nothing. Lookup, replay, reconcile and proofs say that it was deleted."""
     kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
@@ -245,6 +246,7 @@ async def test_a_lost_receipt_or_an_unfinished_replay_keeps_its_events(database,
     assert (report.purged, sorted(line.split()[5] for line in report.left_out)) == (3, ["job", "reconcile"])
 
 
+@pytest.mark.scenario
 def test_interrupted_and_concurrent_passes_lose_nothing(database, lean_kernel):
     """A batch that is cut off changes nothing, a second worker steps aside, and the next pass finishes."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
@@ -317,6 +319,7 @@ def test_projections_and_deletion_refuse_each_other(database, lean_kernel, remot
         maintain(settings=deleting(database))
 
 
+@pytest.mark.scenario
 def test_a_projection_elsewhere_is_refused_if_its_producer_deletes(database, lean_kernel, remote, tmp_path):
     """Its own database has no policy yet, and there is no route to it."""
     (tmp_path / "views.py").write_text(PROJECTION)

@@ -23,6 +23,7 @@ class Paid(seapost.Event, type="invoice.paid@1", producer="shop"):
     """One revision of an invoice."""
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("is_remote", [False, True])
 async def test_a_refused_worker_runs_and_deletes_nothing(database, lean_kernel, remote, is_remote, capsys, tmp_path):
     """The status says so until another policy runs, or no pass has been refused for an interval."""

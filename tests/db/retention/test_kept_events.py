@@ -19,7 +19,7 @@ from tests.kit.redelivery import Jobs
 pytestmark = pytest.mark.req("RET-10")
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("kind", ["consumer", "effect"])
 async def test_a_quarantined_and_a_delayed_event_apply_once_below_the_horizon(database, kind):
     """Meanwhile, later receipts expire, and retention asks for no attention."""

@@ -94,6 +94,7 @@ async def test_both_databases_stop_growing(database, lean_kernel, database_serve
         database_server.drop(remote)
 
 
+@pytest.mark.scenario
 async def test_beyond_the_horizon_events_are_found_but_not_replayed(database, lean_kernel, tmp_path):
     """Lookups answer as before the purge. Replay and a repeated append are refused; a quarantine stays deliverable."""
     kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
@@ -124,6 +125,7 @@ async def test_beyond_the_horizon_events_are_found_but_not_replayed(database, le
     assert await jobs.run("replay", destination=BILLING, since=clock.start + timedelta(seconds=1)) == 1
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RET-12")
 async def test_a_replay_without_a_time_sends_what_is_left(database, lean_kernel, tmp_path, capsys):
     """It reports the horizon. A job whose preview has not reported it stops."""
@@ -172,7 +174,7 @@ def test_an_expired_receipt_never_makes_an_event_new(database, lean_kernel):
     assert kernel.value(compare, *event) == "expired"
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_a_damaged_archive_stops_the_purge(database, lean_kernel, tmp_path):
     """The command reports it and purges nothing. Once the file is repaired, the next pass finishes the work."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)

@@ -38,6 +38,7 @@ def test_only_a_command_ends_a_policy_that_keeps_events(database, lean_kernel, t
     assert run_pass(database).purged == 2
 
 
+@pytest.mark.scenario
 def test_status_says_when_nothing_runs_the_archive_policy(database, lean_kernel, tmp_path):
     """A pass that deletes does not count, and a pass that archives ends the notice."""
     clock, settings = Clock(lean_kernel.connection), policy(database, tmp_path)

@@ -39,6 +39,7 @@ def test_the_examination_goes_on_where_another_one_stopped(database: TestDatabas
     assert seen == [4, 8, 10]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F68", "F71")
 async def test_what_is_behind_is_exported_until_it_has_left(database: TestDatabase, lean_kernel: Kernel) -> None:
     """After a limited run, the status shows the overdue events and hours, and the future partitions."""

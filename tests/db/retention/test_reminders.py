@@ -14,7 +14,7 @@ pytestmark = pytest.mark.req("RET-05")
 BEHIND = "select max(behind_seconds) from seapost.retention_status_v1()"
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 async def test_more_reminders_than_a_purge_can_carry_over(database, lean_kernel):
     """They keep their partition. The alert fires only once the passes stop."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)

@@ -77,6 +77,7 @@ async def jobs(database, folder, transport="in process", **options):
         yield seen
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("transport", ["in process", "http"])
 async def test_a_worker_that_joins_takes_the_oldest_waiting_jobs(database, tmp_path, transport):
     """Those that the first worker gave back are pending, keep their places, and start as attempt 1."""

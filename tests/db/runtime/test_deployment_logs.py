@@ -59,7 +59,7 @@ def test_the_functions_log_their_changes(empty_database, capsys):
     assert first["version"] == stored[0]
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_the_commands_log_their_changes(empty_database, tmp_path):
     """Registering a delivery set does not activate it."""
     for line, destinations, expected in [
@@ -88,7 +88,7 @@ def in_terminal(folder, *arguments):
     return printed.decode()
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_a_terminal_gets_the_commands_sentences_and_no_record(empty_database, tmp_path):
     """The sentences say the same."""
     (tmp_path / "shop.py").write_text(SHOP.format(["billing"]), encoding="utf-8")
@@ -106,7 +106,7 @@ def test_a_terminal_gets_a_warning_as_text_without_the_exceptions_message(capsys
     assert capsys.readouterr().err == "warning: inbox.batch_split events=2 error_type=builtins.KeyError\n"
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_the_development_server_prints_no_record(empty_database, tmp_path):
     """Not even of its migration, wherever standard error leads."""
     (tmp_path / "jobs.py").write_text("import seapost\njobs = seapost.Queue()\njobs.task(name='idle')(lambda: None)")

@@ -204,6 +204,7 @@ async def test_a_lookup_ends_the_deliveries_of_an_erased_customer(database, capl
     assert "dispatcher.deliveries_retired" in caplog.text
 
 
+@pytest.mark.scenario
 @pytest.mark.req("WHK-02")
 async def test_the_events_of_dead_endpoints_age_out_and_the_others_are_delivered(database):
     """A dispatcher that was down for longer than the age still delivers to a healthy endpoint."""

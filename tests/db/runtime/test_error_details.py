@@ -109,7 +109,7 @@ def log(monkeypatch):
     logging.configure()
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @pytest.mark.parametrize(("over_http", "details"), [(True, True), (True, False), (False, True)])
 async def test_every_kind_of_failure_is_explained(database, tmp_path, log, over_http, details):
     """The last attempt allowed keeps its text too. Nothing in a message keeps a delivery from being settled."""

@@ -63,7 +63,7 @@ async def observe(database, site):
     return (await runtime.Operator(settings=site.settings()).status("hooks")).diagnoses["hooks"], late, failing
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.parametrize("ordered", [False, True])
 async def test_dead_endpoints_get_a_warning_that_names_them(database, clock, ordered, tmp_path):
     """Also when no other event has been sent for an hour, and when their later events wait for their keys."""
@@ -83,7 +83,7 @@ async def test_dead_endpoints_get_a_warning_that_names_them(database, clock, ord
     assert listed == {"dead": "http-404", None: "no_endpoint"}
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize(("cause", "advice"), [("unreachable", "could not connect"), ("timeout", "in time")])
 async def test_what_waits_for_a_dead_endpoint_has_its_cause(database, clock, cause, advice):
     """Also a delivery that was never sent, because the circuit breaker is open. It uses no attempt."""
@@ -145,7 +145,7 @@ async def test_a_delivery_waits_for_its_endpoint_also_after_a_crash_or_a_release
         assert listed.fetchall() == [("dead", "worker_stopped")]
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("fault", ["lookup", "network"])
 async def test_a_dead_endpoint_hides_no_fault_of_the_sender(database, clock, fault):
     """The lookup raises, or every endpoint that is tried fails. The age is that of the fault."""

@@ -88,7 +88,7 @@ async def _healthy_events_pass(site):
         await site.reach(healthy, "status = 'acknowledged'")
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario
 @pytest.mark.parametrize("way", [*RESPONSES, *ERRORS])
 async def test_a_healthy_event_passes_those_that_fail(database, way):
     """Some of them have failed, and the others have not been tried yet."""
@@ -96,7 +96,7 @@ async def test_a_healthy_event_passes_those_that_fail(database, way):
         await _healthy_events_pass(site)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @pytest.mark.req("WHK-05")
 @pytest.mark.parametrize("way", ["http-503", "http-504", "http-401", "cut"])
 async def test_a_healthy_event_passes_those_that_fail_at_its_own_endpoint(database, way):

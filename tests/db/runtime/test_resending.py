@@ -50,6 +50,7 @@ async def accept(reader, writer):
         writer.write(status(204))
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("how", ["retry-now", "replay"])
 async def test_a_resend_just_after_a_failed_probe_sends_everything(database, monkeypatch, port, how):
     """Before the repair, what was not sent waits for hours, and the circuit breaker would stay open for an hour."""
@@ -84,6 +85,7 @@ async def test_a_resend_just_after_a_failed_probe_sends_everything(database, mon
             await site.delivered(event_ids)
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("lookup", [LOOKUPS["sync"], True], ids=["lookup", "fixed URL"])
 async def test_a_rate_limit_delays_a_backlog_only_while_it_lasts(database, lookup):
     """Neither the deliveries that got 429, nor those that the hold kept back, wait for their attempts."""

@@ -79,7 +79,7 @@ def bank(database, monkeypatch):
     found.connection.close()
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario
 @pytest.mark.parametrize("second", ["async", "plain", "batch", "batch of runs", "prepare", "effect"])
 async def test_order_holds_through_failures(bank, second):
     """Two handlers share each key, and fail before or after writing. Each sees its attempts counted from 1."""

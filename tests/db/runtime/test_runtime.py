@@ -75,6 +75,7 @@ async def test_a_worker_in_an_application_follows_the_log_output(database, billi
     assert capsys.readouterr().err == ""
 
 
+@pytest.mark.scenario
 async def test_a_worker_can_run_twice_and_leaves_the_process_alone(database, billing):
     """One DSN is enough; no signal handler is installed and no task is left."""
     worker, tasks, handler = runtime.Worker(billing, dsn=database.dsn), asyncio.all_tasks(), signal.getsignal(15)
@@ -120,6 +121,7 @@ async def test_a_failing_observer_changes_nothing(database, billing):
     assert [claim.fence.event_id for claim in seen] == ids
 
 
+@pytest.mark.scenario
 async def test_startup_errors_are_raised_at_entry(empty_database):
     """An application does not start with a worker that cannot deliver."""
     values = {"database": {"dsn": empty_database.dsn}, "dispatcher": {"expected_delivery_set_version": "9"}}
@@ -174,6 +176,7 @@ async def test_a_receiver_runs_alone_or_mounted(database, billing, tmp_path, pre
     assert invoices(database) == [5]
 
 
+@pytest.mark.scenario
 async def test_the_operator_inspects_and_reviews(database, billing):
     """Pages are complete, reviews are idempotent, and unknown IDs raise."""
     async with runtime.Worker(billing, dsn=database.dsn):

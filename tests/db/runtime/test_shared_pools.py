@@ -63,7 +63,7 @@ class Gate:
             self.opened.set()
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(
     ("pool", "options", "inboxes", "expected"),
     [
@@ -87,6 +87,7 @@ async def test_handlers_can_open_a_second_session(database, pool, options, inbox
     assert gate.most == expected
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("library", ["sqlalchemy", "asyncpg"])
 async def test_asynchronous_pools_keep_a_third_too(database, library):
     """Both have 15 connections."""
@@ -101,6 +102,7 @@ async def test_asynchronous_pools_keep_a_third_too(database, library):
     assert gate.most == 10
 
 
+@pytest.mark.scenario
 async def test_a_busy_inbox_gets_what_idle_ones_leave_and_gives_way(database):
     """It has ten connections, and two inboxes get the spare ones. Two more start long before that backlog ends."""
     engine, gate, leave = sqlalchemy.create_engine(database.url()), Gate(), threading.Semaphore(0)

@@ -104,7 +104,7 @@ async def finish(seen, number):
     await eventually_async(lambda: not seen.calls, what="the end of the slow calls")
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("transport", TRANSPORTS)
 async def test_a_quick_event_passes_slow_ones(database, tmp_path, transport):
     """More slow calls than there are lanes, and than the receiver's `concurrency_max`."""
@@ -115,6 +115,7 @@ async def test_a_quick_event_passes_slow_ones(database, tmp_path, transport):
         await finish(seen, 8)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("transport", TRANSPORTS)
 async def test_a_key_goes_on_while_an_event_of_its_batch_is_slow(database, tmp_path, transport):
     """The first revision shares a call with the slow event, and the later ones need its acknowledgement."""

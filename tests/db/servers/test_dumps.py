@@ -124,7 +124,7 @@ def test_a_dump_is_held_until_an_operator_answers(production, load, capsys):
     assert (claims(loaded), migrate(loaded.dsn).hold) == ([2, 2], None)
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_a_copy_delivers_only_new_events_and_no_webhook(production, load, capsys):
     """A dump of the copy needs no answer, unless the copy has become production."""
     copy = load(production)

@@ -151,6 +151,7 @@ async def test_status_says_how_to_lift_the_freeze_of_a_role(database_server, dat
             assert show(connection, "transaction_read_only") == ("off" if appends else "on")
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:OPS-05")
 def test_orbit_is_not_ready_during_a_freeze(database_server):
     """This holds for a running server and for one that starts meanwhile."""

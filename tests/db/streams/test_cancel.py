@@ -14,7 +14,7 @@ from tests.kit.streams import FAST, Changed, Noted, stream
 __all__ = ["stream"]
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @pytest.mark.req("DLY-02")
 @pytest.mark.parametrize(("ordered", "is_relayed"), [(False, False), (True, False), (True, True)])
 async def test_a_subscriber_passes_over_a_cancelled_revision(stream, ordered, is_relayed):

@@ -24,7 +24,7 @@ def migrate(service, *events, to=BOOKS, name="books"):
     return [one.split(", which")[0].removeprefix("subscriptions skip ") for one in notes if " skip " in one]
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("settings", [{}, {"event_types": ["order.changed", "order.noted"]}])
 async def test_a_dropped_type_is_skipped_until_its_route_returns(stream, settings):
     """What was taken or is appended locally still arrives, and the printed commands bring the rest."""

@@ -38,6 +38,7 @@ SEARCH = seapost.Application("search")
 SEARCH.route(Changed, seapost.Destination("search"))
 
 
+@pytest.mark.scenario
 async def test_migrate_with_an_application_prints_the_history_that_its_route_misses(stream):
     """The operator sees the command while deploying."""
     shop, books = await stream.producer(), await stream.subscriber()

@@ -344,6 +344,7 @@ async def _rows_per_event(stream, count):
     return read / count
 
 
+@pytest.mark.scenario
 @pytest.mark.req("KEY-08")
 async def test_a_run_is_published_in_order(stream, monkeypatch):
     """The broker refuses step 5 once. It gets no later step before it has confirmed that one."""

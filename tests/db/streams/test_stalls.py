@@ -26,6 +26,7 @@ def logged(caplog, event):
     return [one for one in caplog.records if one.name == "seapost.streams" and one.seapost["event"] == event]
 
 
+@pytest.mark.scenario
 async def test_a_stall_is_an_error_with_its_remedy(stream, caplog):
     """Intake has only the producer's role."""
     shop, books = await stream.producer(), await stream.subscriber(gap_seconds=30)
@@ -49,6 +50,7 @@ async def test_a_subscriber_without_its_broker_logs_that_it_has_stopped(stream, 
         )
 
 
+@pytest.mark.scenario
 async def test_a_state_that_cannot_be_read_is_logged_once(stream, caplog, monkeypatch):
     """Events are still applied."""
     reads, read = [], store.subscriptions

@@ -185,7 +185,7 @@ async def test_a_restored_producer_cannot_close_a_gap_and_an_operator_can_give_i
     assert books.status() == {}
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.req("STR-03")
 async def test_a_dismissal_keeps_a_late_arrival_before_its_held_successor(stream):
     """Revision 1 arrives without its manifest just before the gap is given up."""
@@ -206,6 +206,7 @@ async def test_a_dismissal_keeps_a_late_arrival_before_its_held_successor(stream
     assert books.applied() == [1, 2]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-04")
 async def test_now_is_the_first_start_even_if_the_broker_is_down(stream):
     """The subscription is visible meanwhile, and nothing published since is skipped."""

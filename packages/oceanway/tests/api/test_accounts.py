@@ -116,6 +116,7 @@ def test_a_closed_statement_never_changes_and_later_changes_are_adjustments(api,
         client.statement("new", period="2025-02")
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-60")
 def test_a_month_west_of_utc_closes_after_a_purge(api, client):
     """The first minutes and the evening of the 1st are in different months in New York."""

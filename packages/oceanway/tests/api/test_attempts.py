@@ -112,6 +112,7 @@ def test_an_expired_call_stays_in_review_only_if_it_may_have_been_served(client,
     assert books() == ({"hung": "unanswered", "streamed": "no_count"}, 0, 0)
 
 
+@pytest.mark.scenario(cases=2)
 @BOTH
 @pytest.mark.parametrize("is_caught", [False, True])
 def test_a_refused_count_is_kept_and_billed_once_it_has_a_price(api, client, books, oceanway, own_run, is_caught):
@@ -156,6 +157,7 @@ async def test_the_async_block_lists_a_refused_count(api, tenant, books, is_canc
     assert books() == ({"a": "unpriced"}, HOLD, 0)
 
 
+@pytest.mark.scenario(cases=1)
 @BOTH
 def test_a_block_that_raises_is_listed_and_holds_nothing(api, client, books, own_run):
     """Whatever the error. An interim report is billed, and a call that the block has closed stays so."""
@@ -199,6 +201,7 @@ async def test_the_async_block_lists_a_call_that_is_cut_off(api, client, tenant,
     assert books() == ({}, 0, 2 * COST)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("earlier", ["failed", "open", "expired"])
 def test_a_retry_gets_the_id_of_a_call_that_billed_nothing(api, client, expire, books, earlier):
     """With other terms too, and after the earlier call's window is posted. A killed call stays in review."""

@@ -38,7 +38,7 @@ def test_a_refused_report_goes_to_review_unless_another_is_accepted(client):
     assert (client.account("acme").reserved, client.account("acme").charged) == (Decimal("0.2"), 2 * COST)
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("own_run", [False, True])
 def test_the_last_report_of_a_stream_is_billed(api, client, own_run):
     """It replaces interim reports and corrections, and can be repeated. A call takes any number of interim ones."""

@@ -55,7 +55,7 @@ def console(api, monkeypatch):
     return lambda access: create_console(settings, access=access)
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.req("OPS-17", "REF-37")
 async def test_the_pages_show_what_the_api_does(api, client, tenant, console, monkeypatch):
     """Another tenant's names have a prefix, and tags stay text."""

@@ -267,6 +267,7 @@ def test_debt_that_a_correction_leaves_is_collected(api, client):
     assert standing(client, "call") == (12, {"a": 12}, 3, 0)
 
 
+@pytest.mark.scenario
 def test_a_window_waits_for_its_run_without_holding_the_account(api, client, tenant):
     """A forwarder that holds the run may be waiting for a correction, which needs the account."""
     bill(client, "call", {"a": 10})

@@ -3,12 +3,15 @@
 from decimal import Decimal
 from types import SimpleNamespace
 
+import pytest
+
 from oceanway.client import Client
 from oceanway.demo import audit_calls, run, seller
 from oceanway.demo.plan import plan
 from oceanway.installation.layout import Database
 
 
+@pytest.mark.scenario
 def test_a_window_that_a_correction_has_emptied_must_cost_nothing(api):
     """Any amount left in it is a surplus, and so is a run that is no window."""
     day = plan(1, 100, 0)

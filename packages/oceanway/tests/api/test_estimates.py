@@ -76,7 +76,7 @@ def test_a_wrong_estimate_is_refused_by_name(shop):
     assert shop.account("shop").reserved == 0
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize(("own_run", "tokens"), [(False, 5), (True, 5), (False, 0)])
 def test_a_call_without_usage_is_listed_until_a_record_bills_it(api, shop, own_run, tokens):
     """Failed and billed calls are not listed, and a call with a report cannot be made to expire."""

@@ -34,6 +34,7 @@ def test_every_operation_needs_its_documented_scope(api, http, tenant):
             assert [answer.status_code for answer in answers] == [401, 401, 403], path
 
 
+@pytest.mark.scenario
 def test_a_write_freeze_refuses_runs_and_fails_none(api, client, http, monkeypatch):
     """The API answers 503 while billing is frozen. A run that meets a frozen service is billed afterwards."""
     monkeypatch.setattr(checkout, "FREEZE_CHECK_SECONDS", 0)

@@ -183,7 +183,7 @@ def assert_proven(api):
     assert check.is_complete, check
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.req("REF-63", "REF-59")
 @pytest.mark.parametrize(
     "mode", [[], ["--run-per-row"], ["--run-per-row", "--own-run"]], ids=["combined", "row", "own"]
@@ -228,6 +228,7 @@ def test_an_undo_returns_exactly_what_the_import_billed(api, client, cli, monkey
     assert_proven(api)
 
 
+@pytest.mark.scenario
 def test_an_unfinished_undo_stops_imports_and_keeps_purged_rows(api, client, http, tenant, cli, monkeypatch):
     """Another tenant cannot undo it, and the asynchronous client resumes it."""
     monkeypatch.setattr(imports, "UNDO_RECORDS_MAX", 1)
@@ -307,6 +308,7 @@ def test_a_log_tells_billed_calls_from_others(api, client, cli):
     assert (cli(rows)[1]["metered"], client.statement("acme").total) == (found["metered"], Decimal("0.09"))
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-63")
 def test_a_changed_copy_stops_and_new_usage_does_not(client, cli):
     """Nothing is billed before the stop."""

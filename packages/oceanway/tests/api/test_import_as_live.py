@@ -168,6 +168,7 @@ def test_an_empty_count_of_long_requests_is_zero(client, load):
     assert cost(load(as_csv({"input_tokens": "", "input_tokens__above_200k": ""}), book="long")) is None
 
 
+@pytest.mark.scenario
 def test_rows_whose_other_usage_an_earlier_release_dropped_are_not_billed_again(client, load):
     """With and without IDs. Only a row whose tier has another price is pointed out."""
     client.publish_prices("r1", PLAIN, rules=1)

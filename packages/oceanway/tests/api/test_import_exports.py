@@ -95,6 +95,7 @@ def load(client, oceanway, tmp_path, monkeypatch):
     return load
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("name", EXPORTS)
 def test_the_manuals_command_bills_the_providers_price(api, client, load, name):
     """Once, however often it runs."""

@@ -39,6 +39,7 @@ def load(api, client, tenant, tmp_path, monkeypatch, capfd):
     return load
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(("first", "others"), [(UNCACHED, [TOKENS, OWN, BATCH]), (TOKENS, [UNCACHED, OWN])])
 def test_other_options_bill_no_row_again(client, load, first, others):
     """Nor in a longer file, or in one that a spreadsheet has saved. An undo makes way for the new reading."""

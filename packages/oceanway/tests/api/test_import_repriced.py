@@ -171,6 +171,7 @@ def test_a_call_with_other_tags_and_without_the_count_is_another_call(client, lo
     assert load(as_csv([2])) == (1, 0, 0)
 
 
+@pytest.mark.scenario
 def test_a_row_that_may_repeat_a_purged_call_is_rejected(api, client, tenant, load, tmp_path):
     """Either version may have billed that call. A file that has both rows shows that they are two calls."""
     client.publish_prices("web", TOKENS | {"searches": "0.1"}, version="2")

@@ -95,7 +95,7 @@ CASES = {
 }
 
 
-@pytest.mark.scenario(cases=10)
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize("case", CASES)
 @pytest.mark.parametrize("header", [ANTHROPIC, OWN], ids=["provider", "own"])
 def test_an_overlap_stops_and_names_the_earlier_import(client, load, case, header):
@@ -166,7 +166,7 @@ def test_calls_with_only_a_date_stop_only_on_a_day_that_has_others(client, load)
     assert (load(days((6, 2), (6, 3)), "--other-usage").verdict, client.account("acme").charged) == ("quiet", 26)
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("options", [(), ("--run-per-row",), ("--own-run", "--wait=0")])
 def test_the_manuals_steps_replace_a_grown_day(api, client, load, oceanway, options):
     """The earlier file has a day that the new one lacks."""
@@ -336,7 +336,7 @@ def price(calls):
     return sum(Decimal(c.inputs * PRICES[c.model][0] + c.outputs * PRICES[c.model][1]) for c in calls) / 10**6
 
 
-@pytest.mark.scenario(cases=3)
+@pytest.mark.scenario
 @pytest.mark.parametrize("seed", range(40))
 def test_any_exports_of_a_month_cost_its_calls_or_the_import_stops(client, load, request, capsys, seed):
     """A file that has no billed call, and shares no day and model with one, is quiet."""

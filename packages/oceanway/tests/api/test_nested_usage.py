@@ -15,6 +15,7 @@ SEARCH = {
 }
 
 
+@pytest.mark.scenario
 def test_nested_counts_are_billed_at_their_own_prices(api, client):
     """Without a price for the searches, the run stays open."""
     prices = {"input_tokens": 3, "output_tokens": 15, "cache_write_1h_tokens": 6, "web_search_requests": 10_000}

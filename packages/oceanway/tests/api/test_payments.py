@@ -152,6 +152,7 @@ def test_an_intent_or_a_top_up_marks_a_checkout(client, tenant, take):
             assert (client.account(pi).balance, causes(client)) == (7, []), (is_by_hand, order)
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("is_first", [True, False])
 def test_a_refund_that_is_also_posted_by_hand_counts_once(client, tenant, take, is_first):
     """However the entry is named, and as a refund or a chargeback. The operator can say that they were two."""

@@ -123,7 +123,7 @@ def test_an_announced_price_becomes_a_dated_version(client, imported, oceanway, 
     assert [price_at(client, at) for at in (date(2025, 6, 1), None, later)] == [9, 2, 4]
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("seed", range(10))
 def test_the_last_file_decides_the_future_and_nothing_changes_the_past(client, imported, request, capsys, seed):
     """Files move, change and withdraw their announcements, and only some imports name a markup."""

@@ -60,7 +60,7 @@ def log_row(name):
     return UsageRecord(id=name, account="acme", price_book="images", usage={"images": 3})
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario
 @both_kinds
 @pytest.mark.parametrize(("option", "cost"), [("--bill", 3), ("--waive", 0)])
 def test_a_decided_call_counts_once(api, client, expire, oceanway, own_run, option, cost):

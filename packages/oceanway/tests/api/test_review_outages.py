@@ -22,7 +22,7 @@ from tests.kit.proxy import Proxy
 pytestmark = pytest.mark.req("SEC-18", "REF-59")
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 async def test_the_console_loses_its_database_during_a_bill(api, client, stage, oceanway, tmp_path, monkeypatch):
     """The error page has the answer. One call was waived since the preview."""
     for name in "abcdef":

@@ -95,6 +95,7 @@ def test_a_call_is_billed_at_the_prices_of_its_admission_or_by_another_book(clie
     assert client.account("acme").available == Decimal("0.89985")
 
 
+@pytest.mark.scenario
 def test_a_record_decides_a_review_and_undoing_it_takes_the_hold_again(api, client, tenant, review):
     """Programs bill expired calls with `bill_expired`."""
     review()

@@ -62,6 +62,7 @@ def test_provider_usage_is_billed_at_the_admitted_prices(api, client, own_run):
         client.publish_prices("mini", prices | {"images": 1}, per=1_000_000, version="2")
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 def test_retries_never_undo_a_correction(api, client, own_run):
     """The first report and an earlier correction can both arrive again. An uncovered correction becomes a case."""
@@ -88,6 +89,7 @@ def test_retries_never_undo_a_correction(api, client, own_run):
     assert (client.bill(run, wait_seconds=0).total, client.cases()) == (COST, [])
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 @BOTH
 def test_concurrent_admissions_never_exceed_the_balance(client):
@@ -158,6 +160,7 @@ def test_unfinished_runs_release_their_funds(api, client, tenant):
     assert client.account("acme").available == 1 - COST
 
 
+@pytest.mark.scenario(cases=1)
 def test_forwarding_resumes_after_a_crash_at_every_step(api, client, own_run, monkeypatch):
     """The forwarder loses its connection before each of its transactions in turn, and every run is billed once."""
     transaction = api.forwarder._transaction
@@ -262,6 +265,7 @@ def test_a_statement_rounds_once_and_exports_no_formula(api, client):
     ]
 
 
+@pytest.mark.scenario(cases=1)
 @BOTH
 def test_every_statement_format_includes_debt(api, client, tenant, monkeypatch, capfd):
     """Usage of 1.515 USD is owed in full, although the balance did not cover the correction."""

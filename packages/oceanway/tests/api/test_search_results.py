@@ -95,7 +95,7 @@ def test_tool_tokens_without_the_response_go_to_review_if_a_search_would_change_
     assert billed(client, bare).total == FETCHED
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_the_upgrade_notes_refund_search_results(api, client, monkeypatch, tmp_path):
     """Also a long-context price. A right bill stays, and repeating the refund or an old record changes nothing."""
     logged = [translated(151, web_search_requests=1), answer(SEARCH, tools=250_000), translated(18_480)]

@@ -107,7 +107,7 @@ def test_a_refund_of_spent_money_is_booked_and_a_failed_one_returns(client, tena
     ]
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(
     ("steps", "left"),
     [
@@ -166,7 +166,7 @@ def history(rng, pi, account, tenant):
     return events, (price - sum(share.quantize(1, ROUND_HALF_UP) for share in shares)) / 100
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "3"))))
 def test_random_histories_in_random_order(client, tenant, take, seed):
     """Events are shuffled, repeated and concurrent. One account is created only after half of them."""

@@ -30,6 +30,7 @@ def staged(stage):
         stage(name, "unanswered", account=account)
 
 
+@pytest.mark.scenario
 @pytest.mark.usefixtures("staged")
 def test_they_are_counted_and_their_account_is_named(api, tenant, oceanway, monkeypatch):
     """They have a gauge of their own, because the alert fires on every cause of the other."""

@@ -13,7 +13,7 @@ from oceanway.upkeep.store import expired_last_day
 USAGE = {"input_tokens": 1000, "output_tokens": 200, "total_tokens": 1200}
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 def test_status_counts_the_last_days_expired_calls(api, client, oceanway, monkeypatch):
     """Not those with usage, billed since, or older. The exit code stays 0."""
     dsns = {name.value: one.dsn for name, one in api.pipeline.databases.items()}

@@ -15,6 +15,7 @@ NESTED = [
 COST = Decimal("0.00021")
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("usage", NESTED)
 def test_a_repeated_report_keeps_its_bill(api, client, usage):
     """Other top-level counts are still a conflict."""

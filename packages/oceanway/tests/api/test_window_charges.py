@@ -8,7 +8,7 @@ from oceanway.client import UsageRecord
 from oceanway.installation.layout import Database
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.req("REF-59")
 def test_a_window_is_one_exact_charge_unless_its_digits_do_not_fit(api, client, tenant):
     """The unit stays exact when a correction lowers a quantity to its ninth decimal place."""

@@ -94,6 +94,7 @@ def test_calls_and_whole_runs_cannot_spend_the_same_funds(api, client):
     assert balances(client) == ("-0.51", "0", "1.51", "0")
 
 
+@pytest.mark.slow
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("is_posted", [False, True])
 def test_debt_belongs_to_the_corrected_call(api, client, is_posted):

@@ -79,6 +79,7 @@ def prepared(database_server: DatabaseServer) -> Iterator[TestDatabase]:
     database_server.drop(database)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("GEN-07")
 def test_installing_twice_changes_nothing(empty_database: TestDatabase, tree: SqlTree) -> None:
     """The kernel with strict guards, an owner's schema and the active release; then the same again."""
@@ -90,6 +91,7 @@ def test_installing_twice_changes_nothing(empty_database: TestDatabase, tree: Sq
     assert level == [("strict",)]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("AMB-03")
 def test_a_version_of_the_release_has_one_content_everywhere(prepared: TestDatabase) -> None:
     """Other routes under the same version are refused, and what is active stays."""

@@ -121,6 +121,7 @@ def whole_life(life: Life) -> list[Told]:
     ]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("CASE-26", "CASE-27", "CASE-31", "AMB-50", "TST-07", "ORD-03")
 def test_a_life_in_any_order_ends_in_the_same_rows(connection: Connection[Any], billing: BillingPeer) -> None:
     """Events of one dimension wait for each other, all others are applied as they come; the end is always one."""

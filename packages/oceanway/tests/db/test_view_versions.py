@@ -133,6 +133,7 @@ def test_a_gap_between_events_of_two_versions_heals_on_both(
     assert connection.execute("select sum(open_gaps) from seapost.projection_versions").fetchone() == (0,)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("SET-30", "SET-37", "REF-05")
 def test_one_can_go_back_and_the_release_stays_the_release(
     database: TestDatabase, connection: Connection[Any], billing: BillingPeer

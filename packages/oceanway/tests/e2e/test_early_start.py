@@ -47,7 +47,7 @@ def outdate(platform):
         yield outdate
 
 
-@pytest.mark.scenario(cases=2)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(
     ("line", "database", "schema"),
     [

@@ -120,6 +120,7 @@ def test_a_conflict_waits_for_the_gate_becomes_a_case_and_is_ended_by_commands(
     assert oceanway("gate", "close", "--actor", "ana") == {"enabled": False}
 
 
+@pytest.mark.scenario
 @pytest.mark.req("APP-11", "CASE-25")
 def test_an_exposure_is_waived_by_commands(
     pipeline: Pipeline, oceanway: Callable[..., Any], keys: tuple[str, str], tmp_path: Path

@@ -19,7 +19,7 @@ from seapost.model.errors import InvalidSetting
 SEED = 1
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.req("REF-37")
 def test_an_import_is_exact_although_both_processes_are_killed(tmp_path, monkeypatch):
     """The restarted server keeps its data, its key and the user's settings, and refuses a second `up`."""

@@ -62,7 +62,7 @@ def test_every_code_with_a_status_is_a_problem_of_some_operation_or_of_the_route
     }
 
 
-@pytest.mark.scenario(cases=20)
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("orbit:GEN-10", "orbit:API-04", "orbit:API-05", "orbit:API-08", "orbit:API-12", "orbit:ERR-03")
 @pytest.mark.parametrize(
     ("operation", "mode"),

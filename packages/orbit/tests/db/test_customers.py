@@ -86,6 +86,7 @@ def test_an_expired_cursor_never_moves(orbit_scene, orbit_database):
     assert found == [("HISTORY_EXPIRED", 0), ("IDLE", 1)]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:MAT-13")
 def test_a_long_run_of_foreign_results_is_passed_in_bounded_steps(orbit_scene):
     """By a claim, and by the server."""

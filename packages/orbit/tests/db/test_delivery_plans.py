@@ -110,7 +110,7 @@ def assert_cheap(nodes: list[Node]) -> None:
             assert node.get("Index Name", "event_subscriptions_pkey") == "event_subscriptions_pkey", node
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.req("orbit:T-R25", "orbit:GEN-11", "orbit:JRN-09")
 def test_plans_of_empty_tables_serve_twenty_thousand_deliveries(
     orbit_database: TestDatabase, orbit_scene: Scene
@@ -138,7 +138,7 @@ def test_plans_of_empty_tables_serve_twenty_thousand_deliveries(
         assert consumer.found[0][2] == ROWS - 500 + 2 + 64
 
 
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.req("orbit:T-R25")
 @pytest.mark.parametrize("queues", [1, 2, 20])
 def test_a_claim_after_analyze_sorts_no_backlog(orbit_database: TestDatabase, orbit_scene: Scene, queues: int) -> None:

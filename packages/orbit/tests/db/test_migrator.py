@@ -152,6 +152,7 @@ def test_an_applied_version_is_never_rewritten(orbit_database: TestDatabase, sta
     assert caught.value.sqlstate == "SP020"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:T-C09", "orbit:MIG-20", "orbit:MIG-09")
 def test_a_migrator_killed_inside_a_step_is_resolved_and_goes_on(
     orbit_empty_database: TestDatabase, history_up_to: HistoryUpTo, sessions: SessionFactory

@@ -58,6 +58,7 @@ def test_an_unsafe_task_that_was_stopped_needs_review_and_keeps_its_attempts(pla
     assert platform.task(task_id)["max_attempts"] == 2
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("orbit:TSK-25")
 @pytest.mark.parametrize("take_turns", [False, True])
 def test_a_task_that_kills_its_worker_fails_alone(platform, take_turns):

@@ -194,6 +194,7 @@ async def test_errors_say_what_to_do(shared, orbit_empty_database, monkeypatch):
     assert "The database " in await read(mounted(missing), "/", 503)
 
 
+@pytest.mark.scenario
 def test_the_command_prints_a_login_link(orbit_database):
     """A new database shows how to begin, and SIGTERM ends the command cleanly."""
     command = [ORBIT, "console", "--port", "0", "--dsn", orbit_database.dsn, "--json"]

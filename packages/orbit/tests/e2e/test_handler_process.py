@@ -53,6 +53,7 @@ else:
 """
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("orbit:SDK-01")
 @pytest.mark.parametrize("kind", ["runner", "consumer", "async consumer"])
 async def test_a_handler_is_apart_from_its_children_its_predecessor_and_the_log(

@@ -107,6 +107,7 @@ await_holdings(before)
 }
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("host", [pytest.param("threads", marks=pytest.mark.scenario), "gevent"])
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_the_synchronous_clients_work_in_their_host(orbit_server, orbit_scene, tmp_path, program, host):

@@ -52,6 +52,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(("host", "code"), [("other work", -signal.SIGTERM), ("own handler", 0)])
 def test_the_running_handlers_finish_first(orbit_server, orbit_scene, tmp_path, host, code):
     """The signal arrives while a task and an event are being handled."""

@@ -57,9 +57,8 @@ sentry_sdk.capture_message("request")
 """
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:SDK-01")
-@pytest.mark.slow
-@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("kind", ["runner", "async runner", "consumer", "async consumer"])
 async def test_a_failure_has_only_its_own_calls_customer(orbit_server, orbit_scene, tmp_path, kind):
     """The runner's log and a consumer's `on_error` are in that scope, and the program around them is not."""

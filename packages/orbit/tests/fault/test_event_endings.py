@@ -267,6 +267,7 @@ async def test_a_stop_finishes_acks_and_says_why(orbit_database: TestDatabase, o
             await waiting.closed(1001)
 
 
+@pytest.mark.slow
 @pytest.mark.req("F54", "orbit:WSS-14")
 async def test_two_hundred_sockets_do_not_hold_up_a_sigterm(orbit_database: TestDatabase, orbit_scene: Scene) -> None:
     """Every client gets 1001, also beside one that ignores the close frame; the process ends by itself, in time."""

@@ -61,7 +61,7 @@ LOSSES: Final[dict[str, tuple[LiteralString, int, str]]] = {
 """What happens to the credential, and how the connection must end."""
 
 
-@pytest.mark.scenario(cases=21)
+@pytest.mark.scenario(cases=7)
 @pytest.mark.req("orbit:T-R15", "orbit:AUT-12", "F87")
 @pytest.mark.parametrize("loss", LOSSES)
 @pytest.mark.parametrize("doing", ["pull", "ack", "nothing", "waiting"])
