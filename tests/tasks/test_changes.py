@@ -98,7 +98,7 @@ async def test_a_deployment_and_its_rollback_lose_nothing(database, column):
     assert sorted(seen) == [("added",), ("send", "Eve", "Max"), ("widened", "given", 2)]
 
 
-@pytest.mark.parametrize(("task", "said"), [("narrowed", "arguments do not fit"), ("removed", "has no handler")])
+@pytest.mark.parametrize(("task", "said"), [("narrowed", "arguments do not fit"), ("removed", "have the task removed")])
 async def test_status_says_why_a_task_waits(database, column, tmp_path, task, said):
     """The stored reason names the parameter or the task."""
     (old, first), (_, second) = first_release([]), second_release([])
