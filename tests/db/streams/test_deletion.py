@@ -49,7 +49,7 @@ async def test_a_subscriber_deletes_and_still_takes_a_long_delayed_event(stream)
         code, said = await producer.run("stream republish out --case OPS-1 --yes")
         assert (code, said["leftOut"]) == (8, {"deleted": 1})
         report = (await go_to(59, 0))[1]
-        assert (report.forgotten, report.receipts_expired, "stream orders owes" in report.kept[0]) == (0, 0, True)
+        assert (report.forgotten, report.receipts_expired, "in stream orders" in report.kept[0]) == (0, 0, True)
         await go_to(61, 60)
         assert subscriber.applied() == [2, 1]
         report = (await go_to(100, 99))[1]
@@ -70,7 +70,7 @@ async def test_a_subscriber_keeps_its_receipts_if_a_producer_does_not_say_what_i
     subscriber.connection.execute("update seapost.stream_source set owed_from = null")
     subscriber.connection.execute("update public.calendar set shift = '100 days'")
     report = run_pass(subscriber.database)
-    assert (report.purged, report.receipts_expired, "stream orders say" in report.left_out[0]) == (1, 0, True)
+    assert (report.purged, report.receipts_expired, "stream orders report" in report.left_out[0]) == (1, 0, True)
     assert run_pass(subscriber.database, horizon_days=90).receipts_expired == 1
 
 
