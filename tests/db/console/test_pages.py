@@ -69,7 +69,7 @@ async def test_every_page_keeps_text_as_text_and_payloads_private(database, tmp_
     """All links work, before and after there is data. Only the payloads permission shows one, masked."""
     browser = opened(database, actions=True)
     empty = await crawl(browser)
-    assert len(empty) == 5
+    assert sorted(empty) == ["/", "/audit", "/deliveries", "/events", "/overview", "/routes"]
     unlisted = [(await browser.get(path)).text for path in ("/projections", "/archives", "/retention")]
     assert all('class="empty"' in text for text in (*empty.values(), *unlisted))
     route(database, "billing")
