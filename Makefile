@@ -84,7 +84,7 @@ docs: venv ## Build the manual into build/site; fail on warnings
 verify: $(call choose,verify) ## Run one longer check, such as WHAT=faults; without WHAT, list them
 	$(if $^,@:,$(refuse))
 
-bench: $(if $(WHAT),$(call choose,bench),bench-all) ## Benchmark against other queues, about 35 min; WHAT=list shows the other benchmarks
+bench: $(if $(WHAT),$(call choose,bench),bench-all) ## Benchmark against other queues, about 50 min; WHAT=list shows the other benchmarks
 	$(if $^,@:,$(if $(filter list,$(WHAT)),@$(call list,tasks.mk,bench),$(refuse)))
 
 generate: manifest orbit-docs docs ## Regenerate the schema manifests and reference pages

@@ -282,7 +282,7 @@ orbit-week: venv ##verify Run 200 slow Orbit tasks through deployments, an outag
 
 # Benchmarks ------------------------------------------------------------------------------------------
 
-bench-all: venv rivals ##bench Benchmark Seapost and other queues; 35 min (SECTIONS="handlers large", BENCH_DSN=...)
+bench-all: venv rivals ##bench Benchmark Seapost and other queues; 50 min (SECTIONS="handlers large", BENCH_DSN=...)
 	@$(BENCH) benchmarks $(SECTIONS)
 
 bench-quick: venv rivals ##bench Run shorter, less precise benchmarks
