@@ -210,7 +210,12 @@ def test_no_child_outlives_its_worker(fleet, tmp_path):
     worker = fleet.worker()
     fleet.notes(1)
     worker.signal(signal.SIGKILL)
-    eventually(lambda: _survivors(fleet, tmp_path, "video") == 0)
+    try:
+        eventually(lambda: _survivors(fleet, tmp_path, "video") == 0)
+    except AssertionError:  # a survivor keeps the worker's output open, and the test would never end
+        for pid in filter(fleet.names["is_alive"], (tmp_path / "pids-video").read_text().split()):
+            os.kill(int(pid), signal.SIGKILL)
+        raise
     assert fleet.notes() == ["start 0"]
 
 
