@@ -252,7 +252,7 @@ operations: venv ##verify Check random sequences of operator actions against a m
 	@$(TEST_ENV) $(BIN)/python -m tests.operations --seed $(SEED) --seeds $(SEEDS) --jobs $(WORKERS) \
 		$(if $(PROJECTION),--projection)
 
-faults: venv $(if $(FAULT),,operations) ##verify Run `operations` and the fault-injection matrix; about an hour (SEED=n ROUNDS=n FAULT=name)
+faults: venv $(if $(FAULT),,operations) ##verify Run `operations` and the fault-injection matrix; about 90 min (SEED=n ROUNDS=n FAULT=name)
 	@$(TEST_ENV) $(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(or $(ROUNDS),20) $(addprefix --fault ,$(FAULT))
 
 mutants: venv ##verify Inject known protocol bugs; fail unless the named test detects each (MUTANTS=a,b)
